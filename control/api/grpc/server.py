@@ -38,6 +38,9 @@ OPTIONS: Final = (
     ("grpc.keepalive_time_ms", 12_000),  # and the server notices clients that are gone; longer than a heartbeat of 10 s
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.max_connection_idle_ms", 30 * 60_000),
+    # A fixed flow control window. gRPC would buffer 4 MiB or more for every stream whose client has stopped reading.
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", MIB),
     ("grpc.enable_channelz", 0),  # nobody reads its counts of calls
     *FIXED_WINDOW,
 )

@@ -19,6 +19,7 @@ FRAME_BYTES: Final = 512 << 10  # larger frames save little CPU time, and delay 
 BULK_BYTES: Final = 16 << 10  # smaller frames are taken as interactive, and cause no pause
 FILL_S: Final = 0.001  # the shortest timer of the event loop
 MAX_QUEUED_FRAMES: Final = 4  # consecutive input counts as one frame
+MAX_QUEUED_OUTPUT: Final = 2  # frames, each of which may be full
 
 Send = Callable[[StreamFrame], Awaitable[None]]
 
@@ -46,7 +47,8 @@ class FrameQueue:
 
     async def put(self, frame: StreamFrame) -> None:
         """Add a frame as soon as there is room. A closed queue discards it."""
-        while not self._closed and (self._input_bytes >= FRAME_BYTES or len(self._entries) >= MAX_QUEUED_FRAMES):
+        limit = MAX_QUEUED_OUTPUT if frame.HasField("stdout") else MAX_QUEUED_FRAMES
+        while not self._closed and (self._input_bytes >= FRAME_BYTES or len(self._entries) >= limit):
             self._emptied.clear()
             await self._emptied.wait()
         if self._closed:

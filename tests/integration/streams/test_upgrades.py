@@ -288,6 +288,31 @@ async def test_connections_over_spdy_are_apart_and_an_error_touches_its_own_only
     assert found[5] == b"connection refused"
 
 
+async def test_a_connection_that_is_reset_after_its_half_ended_is_closed_in_the_pod(
+    served: Served, monkeypatch
+) -> None:
+    half_closed = asyncio.Event()
+
+    async def keeps_sending(_self: Echo, frame: StreamFrame) -> None:
+        if frame.close_stdin:
+            half_closed.set()
+
+    monkeypatch.setattr(Echo, "send", keeps_sending)
+    peer = await SpdyPeer.upgrade(served, "/portforward", "portforward.k8s.io")
+    peer.open(1, streamType="error", port="80", requestID="0")
+    peer.open(3, streamType="data", port="80", requestID="0")
+    async with asyncio.timeout(PATIENCE_S):
+        peer.data(3, b"", spdy.FIN)
+        await half_closed.wait()
+        assert not served.duplexes[0].closed.is_set()
+
+        peer.writer.write(b"\x80\x03\x00\x03\x00\x00\x00\x08" + (3).to_bytes(4) + spdy.CANCEL.to_bytes(4))
+
+        await served.duplexes[0].closed.wait()
+    assert await peer.until_ended(1) == {1: b""}
+    peer.writer.close()
+
+
 async def test_port_forward_tunnels_spdy_through_a_websocket(served: Served) -> None:
     deflate = zlib.compressobj(zdict=DICTIONARY)
 

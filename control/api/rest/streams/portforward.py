@@ -36,6 +36,8 @@ TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
 CHANNEL_PROTOCOLS: Final = ("v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io", "base64.channel.k8s.io")
 MAX_UNPAIRED_STREAMS: Final = 512  # streams that wait for their other half; more are refused
 MAX_QUEUED_MESSAGES: Final = 16  # messages of one channel that wait for its connection
+# How long a connection lasts after the client has ended its half. kubectl never tells whether that client still reads.
+HALF_CLOSED_S: Final = 60.0
 MAX_PORTS: Final = 64  # of one plain WebSocket: channel numbers are bytes
 
 Dial = Callable[[int], Awaitable[Duplex]]  # raises ApiError
@@ -120,8 +122,8 @@ async def _forward_stream(data: SpdyStream, dial: Dial) -> str:
         while chunk := await data.read():
             await duplex.send(StreamFrame(stdin=chunk))
         await duplex.send(StreamFrame(close_stdin=True))
-        if not data.reset:
-            await asyncio.get_running_loop().create_future()  # only its half has ended
+        with suppress(TimeoutError):
+            await asyncio.wait_for(data.reset.wait(), HALF_CLOSED_S)
 
     return await _joined(duplex, up(), data.write)
 

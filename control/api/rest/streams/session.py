@@ -8,13 +8,14 @@ regularly: over a connection whose reading is held back, a failed write is the o
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from typing import Protocol
 
 from control.api.rest.streams.spdy import Data, GoAway, Opened, Reset, Spdy, SpdyError, Window
 
 BUFFERED = 256 << 10  # bytes that all streams of a connection may hold unread
+MAX_UNSENT_REPLIES = 4096  # beyond this, nothing is read from a client that does not read itself
 PING_S = 5.0  # how soon a disconnect is noticed while reading is paused
 LINGER_S = 5.0  # for the client to take what was sent last and to close
 
@@ -42,7 +43,7 @@ class SpdyStream:
         self._session = session
         self._chunks: list[bytes] = []
         self._ended = False
-        self.reset = False  # the client reset it, in both directions
+        self.reset = asyncio.Event()  # the client reset it, in both directions
         self._changed = asyncio.Event()
 
     def feed(self, data: bytes, *, fin: bool) -> None:
@@ -75,14 +76,14 @@ class SpdyStream:
         spdy = self._session.spdy
         view = memoryview(data)
         while view and not self._session.gone and spdy.is_open(self.number):
-            room = spdy.writable(self.number)
-            if not room:
+            if not spdy.writable(self.number):
                 self._changed.clear()
                 await self._changed.wait()
                 continue
-            spdy.send(self.number, view[:room])
-            view = view[room:]
-            await self._session.flush()
+            async with self._session.sending():
+                if room := spdy.writable(self.number):  # the stream may have ended while others were sending
+                    spdy.send(self.number, view[:room])
+                    view = view[room:]
 
     async def end(self) -> None:
         """End our half."""
@@ -107,6 +108,7 @@ class SpdySession:
         self._new: asyncio.Queue[SpdyStream | None] = asyncio.Queue()
         self._room = asyncio.Event()
         self._writing = asyncio.Lock()
+        self._senders = 0  # tasks that hold `_writing`, or wait for it
         self._pings = 0
 
     async def accept(self) -> SpdyStream | None:
@@ -119,7 +121,9 @@ class SpdySession:
         try:
             while not self.gone and (data := await self._transport.read()):
                 self._take(data)
-                await self.flush()
+                # The next sender takes the replies along. Waiting behind all downloads would delay their resets.
+                if not self._senders or self.spdy.unsent_pieces > MAX_UNSENT_REPLIES:
+                    await self.flush()
                 while self._unread() > BUFFERED and not self.gone:
                     self._room.clear()
                     await self._room.wait()
@@ -146,16 +150,24 @@ class SpdySession:
 
     # --- what streams ask ---
 
+    @asynccontextmanager
+    async def sending(self) -> AsyncIterator[None]:
+        """Wait for a turn, and afterwards send all pending frames. A lost connection is signalled to all streams."""
+        self._senders += 1
+        try:
+            async with self._writing:
+                yield
+                while (data := self.spdy.take()) and not self.gone:
+                    await self._transport.write(data)
+        except ConnectionError:
+            self._lost()
+        finally:
+            self._senders -= 1
+
     async def flush(self) -> None:
-        """Send the framing layer's pending bytes. A lost connection is signalled to all streams, not raised."""
-        async with self._writing:
-            data = self.spdy.take()
-            if not data or self.gone:
-                return
-            try:
-                await self._transport.write(data)
-            except ConnectionError:
-                self._lost()
+        """Send the pending frames."""
+        async with self.sending():
+            pass
 
     async def taken(self, number: int, count: int) -> None:
         self.spdy.consumed(number, count)
@@ -184,7 +196,7 @@ class SpdySession:
                 case Reset(number):
                     if number in self._streams:
                         stream = self._streams.pop(number)
-                        stream.reset = True
+                        stream.reset.set()
                         stream.feed(b"", fin=True)
                 case Window(number):
                     for each in self._streams.values() if number == 0 else (self._streams.get(number),):
@@ -201,8 +213,7 @@ class SpdySession:
             await asyncio.sleep(PING_S)
             self._pings = (self._pings + 2) & 0x7FFFFFFF
             self.spdy.ping(self._pings)
-            with suppress(ConnectionError):
-                await self.flush()
+            await self.flush()
 
     def _lost(self) -> None:
         if self.gone:

@@ -254,6 +254,11 @@ class Spdy:
 
     # --- to the peer ---
 
+    @property
+    def unsent_pieces(self) -> int:
+        """About how many frames `take` would return."""
+        return len(self._out)
+
     def take(self) -> bytes:
         """What is to be sent now."""
         out = b"".join(self._out)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from steersman._shared.frames import FRAME_BYTES, MAX_QUEUED_FRAMES, FrameQueue, send_input
+from steersman._shared.frames import FRAME_BYTES, MAX_QUEUED_FRAMES, MAX_QUEUED_OUTPUT, FrameQueue, send_input
 from steersman.v1.streams_pb2 import StreamFrame, TerminalSize
 
 RESIZE = StreamFrame(resize=TerminalSize(width=80, height=24))
@@ -27,7 +27,12 @@ async def test_consecutive_input_is_merged_and_nothing_is_reordered():
 
 
 @pytest.mark.parametrize(
-    "backlog", [[StreamFrame(stdin=bytes(FRAME_BYTES))], [StreamFrame(stdout=b"x")] * MAX_QUEUED_FRAMES]
+    "backlog",
+    [
+        [StreamFrame(stdin=bytes(FRAME_BYTES))],
+        [StreamFrame(stdout=b"x")] * MAX_QUEUED_OUTPUT,
+        [RESIZE] * MAX_QUEUED_FRAMES,
+    ],
 )
 @pytest.mark.parametrize("relief", ["get", "close"])
 async def test_a_full_queue_blocks_the_sender_until_it_is_read_or_closed(backlog, relief):

@@ -243,6 +243,35 @@ async def test_nothing_more_is_read_while_streams_hold_too_much() -> None:
     await reader
 
 
+async def test_resets_are_read_while_downloads_wait_for_the_client() -> None:
+    client, wire, reading = Client(), Wire(), asyncio.Event()
+    session = SpdySession(wire)
+    reader = asyncio.create_task(session.run())
+    numbers = range(1, 20, 2)
+    wire.incoming.put_nowait(b"".join(map(client.open, numbers)))
+    streams = [await session.accept() for _ in numbers]
+    written = []
+
+    async def write(chunk: bytes) -> None:
+        await reading.wait()
+        written.append(chunk)
+
+    wire.write = write
+    downloads = [asyncio.create_task(stream.write(bytes(1 << 20))) for stream in streams]
+    await settled()
+    for number in numbers:
+        wire.incoming.put_nowait(control(spdy.RST_STREAM, number.to_bytes(4) + spdy.CANCEL.to_bytes(4)))
+    wire.incoming.put_nowait(client.open(21))
+    await settled()
+
+    assert all(stream.reset.is_set() for stream in streams)
+    reading.set()
+    await asyncio.gather(*downloads)
+    assert [kind for kind, _ in frames(b"".join(written))][1:] == [spdy.SYN_REPLY], "after the frame that was under way"
+    wire.incoming.put_nowait(b"")
+    await reader
+
+
 async def test_a_client_that_goes_wakes_everybody_who_waits() -> None:
     client, wire = Client(), Wire()
     session = SpdySession(wire)
