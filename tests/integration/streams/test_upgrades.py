@@ -17,7 +17,7 @@ import pytest
 from aiohttp import web
 
 from control.api.rest import responses
-from control.api.rest.streams import spdy
+from control.api.rest.streams import portforward, spdy
 from control.api.rest.streams.command import serve_command
 from control.api.rest.streams.log import serve_log
 from control.api.rest.streams.portforward import TUNNEL, serve_port_forward
@@ -288,9 +288,9 @@ async def test_connections_over_spdy_are_apart_and_an_error_touches_its_own_only
     assert found[5] == b"connection refused"
 
 
-async def test_a_connection_that_is_reset_after_its_half_ended_is_closed_in_the_pod(
-    served: Served, monkeypatch
-) -> None:
+@pytest.mark.parametrize("resets", [True, False], ids=["after a reset", "after some time"])
+async def test_a_half_closed_connection_is_closed_in_the_pod(resets: bool, served: Served, monkeypatch) -> None:
+    monkeypatch.setattr(portforward, "HALF_CLOSED_S", 3600 if resets else 0)
     half_closed = asyncio.Event()
 
     async def keeps_sending(_self: Echo, frame: StreamFrame) -> None:
@@ -304,9 +304,9 @@ async def test_a_connection_that_is_reset_after_its_half_ended_is_closed_in_the_
     async with asyncio.timeout(PATIENCE_S):
         peer.data(3, b"", spdy.FIN)
         await half_closed.wait()
-        assert not served.duplexes[0].closed.is_set()
-
-        peer.writer.write(b"\x80\x03\x00\x03\x00\x00\x00\x08" + (3).to_bytes(4) + spdy.CANCEL.to_bytes(4))
+        if resets:
+            assert not served.duplexes[0].closed.is_set()
+            peer.writer.write(b"\x80\x03\x00\x03\x00\x00\x00\x08" + (3).to_bytes(4) + spdy.CANCEL.to_bytes(4))
 
         await served.duplexes[0].closed.wait()
     assert await peer.until_ended(1) == {1: b""}

@@ -123,7 +123,8 @@ async def _forward_stream(data: SpdyStream, dial: Dial) -> str:
             await duplex.send(StreamFrame(stdin=chunk))
         await duplex.send(StreamFrame(close_stdin=True))
         with suppress(TimeoutError):
-            await asyncio.wait_for(data.reset.wait(), HALF_CLOSED_S)
+            async with asyncio.timeout(HALF_CLOSED_S):
+                await data.reset.wait()
 
     return await _joined(duplex, up(), data.write)
 
