@@ -127,6 +127,9 @@ class Plane:
     def member_addresses(self) -> list[str]:
         return [self.address]
 
+    def member_address(self, _name: str) -> str:
+        return self.address
+
     def leader_channel(self) -> None:
         return None
 
