@@ -374,6 +374,7 @@ async def test_a_burst_of_a_thousand_questions_waits_for_a_busy_dns_server(world
     assert await world.in_netns(host.netns, burst) == set(range(1000))
 
 
+@pytest.mark.dns(1)
 async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(world):
     host = world.hosts[0]
     lock = host.state / "lock"
