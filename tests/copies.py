@@ -72,14 +72,20 @@ def end(server: subprocess.Popen[bytes]) -> None:
     server.wait()
 
 
-def serve(listener: socket.socket) -> None:
-    """Fork for each client."""
-    from steersman.cli.main import COMMANDS, run
+def import_commands() -> None:
+    from steersman.cli.main import COMMANDS
 
     for module in set(COMMANDS.values()):
         import_module(f"steersman.cli.{module}")
     for module in ("steersman_servers", "lab.cli", "lab.faults"):
         import_module(module)
+
+
+def serve(listener: socket.socket) -> None:
+    """Fork for each client."""
+    from steersman.cli.main import run
+
+    import_commands()
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for them here
     while True:
