@@ -78,17 +78,13 @@ class StatusUpdater:
     def node_document(self) -> dict[str, Any]:
         """The whole Node, with which the agent registers."""
         assert self._status is not None
-        document, _ = self._collect(self._status)
-        return self._status.node(document)
+        return self._status.node(self._collect_and_report(self._status))
 
     def update(self) -> None:
         """Report the status if it has changed. Does nothing before `start`."""
         if self._status is None:
             return
-        document, changed = self._collect(self._status)
-        if changed:
-            self._reporter.node_changed(msgspec.json.encode(document))
-        for condition in document["conditions"]:
+        for condition in self._collect_and_report(self._status)["conditions"]:
             if condition["type"] not in (POD_NETWORK_PROBLEM, PORTS_IN_USE, podencryption.CONDITION):
                 self._record_condition(condition["type"], condition["reason"])
         self._record_network_problem()
@@ -124,8 +120,9 @@ class StatusUpdater:
     def _runtime_grace_left_s(self) -> float:
         return self._runtime_lost_at + RUNTIME_GRACE_S - self._host.clock.monotonic()
 
-    def _collect(self, status: NodeStatus) -> tuple[dict[str, Any], bool]:
-        return status.document(
+    def _collect_and_report(self, status: NodeStatus) -> dict[str, Any]:
+        """Every change goes to the reporter, even if a Hello carries it too. Otherwise an older report could follow it."""
+        document, changed = status.document(
             self._host.pressure,
             self._images.images,
             problem=self.problem(),
@@ -137,6 +134,9 @@ class StatusUpdater:
             ports_in_use=self._data_plane.balancers.ports_in_use,
             encryption=self._data_plane.network.encryption,
         )
+        if changed:
+            self._reporter.node_changed(msgspec.json.encode(document))
+        return document
 
     def _record_condition(self, condition_type: str, reason: str) -> None:
         """Record an event when a condition's reason changes, except for a node that is not ready yet."""

@@ -1,4 +1,4 @@
-"""Reports pod statuses to the control plane: coalesced, acknowledged, and never repeated.
+"""Reports the state of the node and its pods to the control plane, until each change is acknowledged.
 
 A change waits briefly for others (urgent changes wait less), then one report carries
 them all, each pod's newest status once. One report is under way at a time, so while the log is slow reports grow
@@ -17,6 +17,7 @@ from steersman.v1 import node_pb2
 
 URGENT_WINDOW_S = 0.015  # readiness, ends: long enough to gather what happens together, too short to be noticed
 PLAIN_WINDOW_S = 0.25  # intermediate states that are mostly overtaken before anybody reads them
+FULL_STORE_WINDOW_S = 5.0  # replaces the plain window while the store has no space for reports
 EVENT_WINDOW_S = 1.0  # events are for people; later is cheaper
 MAX_EVENTS = 200  # in one report
 MAX_QUEUED_EVENTS = 2_000  # waiting for a session; beyond that the oldest are dropped
@@ -53,8 +54,8 @@ class Reporter:
         self._urgent = asyncio.Event()
         self._any = asyncio.Event()
         self._acknowledged: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
-        self._flight: dict[str, tuple[bytes, bool]] = {}
-        self._awaited = 0  # sequence of the report under way; 0: none
+        self._in_flight: node_pb2.StatusReport | None = None
+        self._is_store_full = False
         self._free = asyncio.Event()
         self._free.set()
         self._sequence = 0
@@ -62,7 +63,6 @@ class Reporter:
         self._events_ready = asyncio.Event()
         self._events_flight: tuple[int, list[bytes]] = (0, [])
         self._node_status: bytes | None = None
-        self._node_flight = b""
         self._drivers: node_pb2.CSIDrivers | None = None
         self._grown: dict[str, node_pb2.GrownClaim] = {}  # by uid
         # The control plane has this status of the node.
@@ -112,8 +112,9 @@ class Reporter:
     def begin(self, uids: list[str]) -> None:
         """A session is up: everything is reported again, because the fate of the last one's reports is unknown."""
         self._acknowledged.clear()
-        self._flight.clear()
-        self._awaited = 0
+        if self._in_flight is not None:
+            self._requeue(self._in_flight)
+            self._in_flight = None
         number, events = self._events_flight
         if number:
             self._events[:0] = events
@@ -125,17 +126,34 @@ class Reporter:
             self.changed(uid, urgent=True)
 
     def acknowledged(self, ack: node_pb2.StatusAck) -> None:
-        """A report's writes are in the log, or were refused for good."""
+        """A report's writes are in the log, or were refused."""
         if ack.sequence == self._events_flight[0]:
             self._events_flight = (0, [])
             self._events_ready.set()
-        if ack.sequence == self._awaited:
-            self._acknowledged.update(self._flight)
-            self._flight = {}
-            self._awaited = 0
-            self._free.set()
-            if self._node_flight:
-                self.on_node_acknowledged(self._node_flight)
+        report = self._in_flight
+        if report is None or report.sequence != ack.sequence:
+            return
+        self._in_flight = None
+        self._free.set()
+        self._is_store_full = any(error.reason == "InsufficientStorage" for error in ack.errors)
+        if self._is_store_full:
+            self._requeue(report)
+            return
+        self._acknowledged.update({pod.uid: (pod.status_json, pod.terminated) for pod in report.pods})
+        if report.node_status_json:
+            self.on_node_acknowledged(report.node_status_json)
+
+    def _requeue(self, report: node_pb2.StatusReport) -> None:
+        """Queue the contents of a report that may not have been stored. Newer values take precedence."""
+        for pod in report.pods:
+            self._dirty[pod.uid] = None
+            self._acknowledged.pop(pod.uid, None)
+        self._node_status = self._node_status or report.node_status_json
+        if self._drivers is None and report.HasField("csi_drivers"):
+            self._drivers = report.csi_drivers
+        for claim in report.grown_claims:
+            self._grown.setdefault(claim.uid, claim)
+        self._any.set()
 
     # --- the tasks ---
 
@@ -151,14 +169,13 @@ class Reporter:
             if report is None:
                 continue
             self._free.clear()
-            if not self._send(node_pb2.AgentMessage(status=report)):
-                self._flight = {}  # the next session begins with everything
-                self._awaited = 0
+            self._in_flight = report
+            self._send(node_pb2.AgentMessage(status=report))  # without a session, `begin` queues it again
 
     async def _gather(self) -> None:
         """Wait briefly for more changes."""
         if not self._urgent.is_set():
-            plain = asyncio.ensure_future(self._sleep(PLAIN_WINDOW_S))
+            plain = asyncio.ensure_future(self._sleep(FULL_STORE_WINDOW_S if self._is_store_full else PLAIN_WINDOW_S))
             urgent = asyncio.ensure_future(self._urgent.wait())
             await asyncio.wait({plain, urgent}, return_when=asyncio.FIRST_COMPLETED)
             plain.cancel()
@@ -175,7 +192,6 @@ class Reporter:
             observation = observe(uid)
             if observation is None or self._acknowledged.get(uid) == (observation.status, observation.terminated):
                 continue
-            self._flight[uid] = (observation.status, observation.terminated)
             report.pods.add(
                 namespace=observation.namespace,
                 name=observation.name,
@@ -189,11 +205,10 @@ class Reporter:
             self._drivers = None
         grown, self._grown = self._grown, {}
         report.grown_claims.extend(grown.values())
-        if not report.pods and not node and not report.HasField("csi_drivers") and not grown:
+        if not report.ListFields():
             return None
-        self._node_flight = node or b""
         self._sequence += 1
-        report.sequence = self._awaited = self._sequence
+        report.sequence = self._sequence
         self._metrics.reports.inc(len(report.pods))
         return report
 

@@ -316,3 +316,14 @@ async def test_a_certificate_is_renewed_with_the_old_one(plane: Any, host: Any, 
     assert renewed.certificate != host.identity.certificate
     assert renewed.key != host.identity.key
     assert credentials.is_of_cluster(renewed, plane.authority.hash)
+
+
+async def test_a_status_that_first_travels_in_hello_is_acknowledged(plane: Any, host: Any, until: Any) -> None:
+    """CSI mounts wait for that acknowledgement."""
+    parts, confirmed = host.agent.parts, []
+    await until(lambda: parts.control.connected and parts.reporter.is_idle())
+    parts.reporter.on_node_acknowledged = confirmed.append
+    parts.status._volumes_in_use = lambda: ["kubernetes.io/csi/driver^volume"]
+    host.agent.hello()
+    assert not parts.reporter.is_idle()
+    await until(lambda: any(b"driver^volume" in status for status in confirmed))

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from node.controlplane.credentials import JoinError, pinned, split_address
 from node.controlplane.reporter import Observation, Reporter
 from node.controlplane.session import Lease
 from node.metrics import NodeMetrics
+from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 
 
@@ -110,6 +112,69 @@ async def test_without_a_session_nothing_is_lost(desk: Desk) -> None:
     await desk.time.advance(2)
     assert [len(r.pods) for r in desk.link.sent if r.pods] == [1]
     assert [list(r.events_json) for r in desk.link.sent if r.events_json] == [[b"{}"]]
+
+
+def change(desk: Desk, kind: str, value: str) -> None:
+    """Give the reporter a new value for one field of StatusReport."""
+    {
+        "pods": lambda: desk.set("p", value.encode()),
+        "node_status_json": lambda: desk.reporter.node_changed(value.encode()),
+        "events_json": lambda: desk.reporter.event(value.encode()),
+        "csi_drivers": lambda: desk.reporter.drivers_changed(node_pb2.CSIDrivers(drivers=[{"name": value}])),
+        "grown_claims": lambda: desk.reporter.claim_grown(node_pb2.GrownClaim(uid="c", capacity=value)),
+    }[kind]()
+
+
+async def deliver(desk: Desk) -> list[str]:
+    """Acknowledge reports until no more come. Return the values that they carried, in order."""
+    values = []
+    while True:
+        await desk.time.advance(10)
+        if not desk.link.sent:
+            return values
+        values += re.findall("first|second", str(desk.link.sent[-1]))
+        desk.ack()
+        desk.link.sent.clear()
+
+
+KINDS = [field.name for field in node_pb2.StatusReport.DESCRIPTOR.fields if field.name != "sequence"]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("values", [["first"], ["first", "second"]], ids=["one change", "two changes"])
+@pytest.mark.parametrize("moment", ["before the change", "before sending", "before the acknowledgement", "twice"])
+async def test_the_newest_value_arrives_whenever_the_session_ends(
+    desk: Desk, kind: str, values: list[str], moment: str
+) -> None:
+    confirmed: list[bytes] = []
+    desk.reporter.on_node_acknowledged = confirmed.append
+    desk.link.up = moment != "before the change"
+    change(desk, kind, values[0])
+    await desk.time.advance(0.001 if moment == "before sending" else 2)
+    if moment == "twice":
+        desk.reporter.begin(list(desk.states))
+        await desk.time.advance(2)
+    desk.link.up = False
+    desk.link.sent.clear()
+    for value in values[1:]:
+        change(desk, kind, value)
+    await desk.time.advance(2)
+    desk.link.up = True
+    desk.reporter.begin(list(desk.states))
+    assert await deliver(desk) == (values if kind == "events_json" else values[-1:])
+    assert confirmed == ([values[-1].encode()] if kind == "node_status_json" else [])
+    assert desk.reporter.is_idle()
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind != "events_json"])
+async def test_a_report_that_a_full_store_refused_is_sent_again_after_a_pause(desk: Desk, kind: str) -> None:
+    change(desk, kind, "first")
+    await desk.time.advance(1)
+    full = ApiError("InsufficientStorage", "the disk is full").to_proto()
+    desk.reporter.acknowledged(node_pb2.StatusAck(sequence=desk.link.sent.pop().sequence, errors=[full]))
+    await desk.time.advance(1)
+    assert not desk.link.sent
+    assert await deliver(desk) == ["first"]
 
 
 def test_a_lease_counts_from_the_sending_of_what_was_acknowledged() -> None:
