@@ -76,7 +76,7 @@
             content: "{{ keys | string }}"
             owner: steersman
             mode: "0600"
-          - { path: "{{ steersman_etc }}/first-start", content: "STEERSMAN_MEMBERS=--initial-cluster={{ steersman_initial_cluster }}\n" }
+          - { path: "{{ steersman_etc }}/first-start", content: "STEERSMAN_MEMBERS=--join={{ steersman_members | join(',') }}\n" }
       vars:
         keys: "{{ lookup('ansible.builtin.file', backup ~ '/pki/encryption-keys.json', rstrip=false) | string }}"
 

@@ -9,5 +9,6 @@ The systemd units are the only record of a host's configuration: later runs read
     preflight.py, hostfacts.py            the checks before any change
     system.py, firewall.py                packages, kernel settings, clock and ports
     member.py, agent.py, units.py         the two servers
+    founding.py                           whether a member creates a cluster or joins one
     release.py, packing.py                releases on a host, and release archives
 """

@@ -45,7 +45,7 @@ def _reported() -> Iterator[None]:
 
 
 @contextmanager
-def _this_host() -> Iterator[Host]:
+def this_host() -> Iterator[Host]:
     if sys.platform != "linux":
         raise click.ClickException("this command needs Linux with systemd")
     if os.geteuid() != 0:
@@ -66,7 +66,7 @@ def _this_host() -> Iterator[Host]:
             raise click.ClickException(str(error)) from None
 
 
-def _options(given: dict[str, Any]) -> Options:
+def setup_options(given: dict[str, Any]) -> Options:
     from installer import units
     from installer.flags import Flags
     from installer.setup import Options
@@ -85,7 +85,7 @@ def _options(given: dict[str, Any]) -> Options:
     )
 
 
-def _print(host: Host, result: dict[str, Any], output: str, text: str) -> None:
+def print_result(host: Host, result: dict[str, Any], output: str, text: str) -> None:
     if output == "json":
         print_json(result | {"changed": bool(host.changes), "warnings": host.warnings})
     else:
@@ -111,12 +111,12 @@ def init(output: str, **given: Any) -> None:
     """
     if not re.fullmatch(r"([a-z0-9][a-z0-9.-]*)?", given["cluster_name"]):
         raise click.BadParameter("use lowercase letters, digits, '-' and '.'", param_hint="--cluster-name")
-    with _this_host() as host:
+    with this_host() as host:
         from installer import setup
 
-        result = setup.init(host, _options(given))
+        result = setup.init(host, setup_options(given))
     node, control = result["join"], result["joinControl"]
-    _print(
+    print_result(
         host,
         result,
         output,
@@ -153,14 +153,14 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
     """
     if server.startswith(jointokens.PREFIX):
         raise click.UsageError("give a control host's address as the argument, and the token on standard input")
-    with _this_host() as host:
+    with this_host() as host:
         from installer import setup
 
         with click.open_file(token_file, encoding="utf-8-sig", errors="replace") as file:
             text = click.prompt("Join token", hide_input=True, err=True) if file.isatty() else file.read()
         token = jointokens.JoinToken.parse(text)
-        result = setup.join(host, _options(given), server, token, control=control)
-    _print(
+        result = setup.join(host, setup_options(given), server, token, control=control)
+    print_result(
         host,
         result,
         output,
@@ -204,7 +204,7 @@ def upgrade(session: Session, archive: Path | None, rollback: bool, ssh: str, ti
     from installer import release
     from installer import upgrade as steps
 
-    with _this_host() as host:
+    with this_host() as host:
         steps.installed_servers(host)
         if rollback:
             directory = steps.previous_release(host)
@@ -218,7 +218,7 @@ def upgrade(session: Session, archive: Path | None, rollback: bool, ssh: str, ti
                 os.execv(steer, [steer, "cluster", "upgrade", f"--timeout={timeout:g}s", f"--output={output}"])  # noqa: S606
         result = steps.switch(host, directory, timeout)
     runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
-    _print(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
+    print_result(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
 
 
 @contextmanager
@@ -274,13 +274,13 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
       sudo steer cluster uninstall
       sudo steer cluster uninstall --yes --keep-volumes
     """
-    with _this_host() as host:
+    with this_host() as host:
         from installer import uninstall as steps
 
         volumes = steps.volumes(host)
         if not steps.is_installed(host) and not (volumes and delete_volumes):
             nothing = {"name": "", "clusterDeleted": False, "keptVolumes": volumes}
-            _print(host, nothing, output, "Steersman is not installed on this machine.")
+            print_result(host, nothing, output, "Steersman is not installed on this machine.")
             return
         last_member = steps.is_last_member(host, force=force)
         if not yes:
@@ -294,7 +294,7 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
             host, last_member=last_member, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout
         )
     kept = f" The volumes' data remains in {host.layout.volumes}." if result["keptVolumes"] else ""
-    _print(host, result, output, f"Steersman was removed from this machine.{kept}")
+    print_result(host, result, output, f"Steersman was removed from this machine.{kept}")
 
 
 def _confirm(question: str, flags: str) -> bool:

@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 
 ARP_WAIT_S = 0.5  # a local network answers within milliseconds
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+FOUNDING_COMMENT = "# The cluster is being created. The installer replaces this flag when the member is ready."
 
 
 class Requirements(NamedTuple):
@@ -121,19 +122,38 @@ def free_mib(path: Path) -> int:
     return shutil.disk_usage(next(parent for parent in (path, *path.parents) if parent.exists())).free >> 20
 
 
+def has_log(data: Path) -> bool:
+    return any((data / "control/raft").glob("snapshot-*"))
+
+
+def initial_cluster(etc: Path) -> str:
+    """The members of the cluster that this host is creating, or "". Earlier releases kept the flag afterwards."""
+    first_start = _read(f"{etc}/first-start")
+    return first_start.partition("--initial-cluster=")[2] if first_start.startswith(FOUNDING_COMMENT) else ""
+
+
+def was_member(etc: Path, data: Path) -> bool:
+    """Whether this host is, was, or has begun to become a member of an existing cluster."""
+    is_configured = (etc / "first-start").exists() or (etc / "pki/join-member.json").exists()
+    return has_log(data) or (etc / "pki/membership.json").exists() or (is_configured and not initial_cluster(etc))
+
+
 def read(required: Requirements) -> dict[str, Any]:
     clock_off_s = round(time.time() - required.now) if required.now else 0
     links, releases = interfaces(), Path(required.home, "releases")
+    etc, data = Path(required.etc), Path(required.data)
     has_member = Path("/etc/systemd/system/steersman-control.service").exists()
     return {
         "addresses": links and [link["address"] for link in links if link["name"] != "lo"],
         "architecture": os.uname().machine,
         "clock_off_s": clock_off_s,
         "cluster": _read(f"{required.etc}/cluster"),
-        "free_mib": free_mib(Path(required.data)),
-        "has_log": any(Path(required.data, "control/raft").glob("snapshot-*")),
+        "free_mib": free_mib(data),
+        "has_joined": (data / "node/identity.json").exists(),
+        "has_log": has_log(data),
         "has_member": has_member,
         "has_systemd": Path("/run/systemd/system").is_dir(),
+        "initial_cluster": initial_cluster(etc) if has_log(data) else "",
         "kernel": os.uname().release,
         "missing": missing_packages(required.packages),
         "other_owner": other_owner(required.address, links or []),
@@ -142,6 +162,7 @@ def read(required: Requirements) -> dict[str, Any]:
         "time": time.time(),
         "taken_ports": [] if has_member else listening(required.ports),
         "uses_dnf": Path("/etc/redhat-release").exists(),
+        "was_member": was_member(etc, data),
     }
 
 

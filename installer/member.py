@@ -17,9 +17,10 @@ from control.ca import files
 from control.ca.certificates import server_names
 from control.ca.files import PkiFolder
 from control.config import EMBEDDED
+from control.member import record
 from control.member.certificate import ensure_valid
 from control.member.joining import has_log
-from installer import firewall, services, units
+from installer import agent, firewall, founding, services, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout, run
 from installer.settings import Settings
@@ -100,19 +101,40 @@ def install_keys(host: Host, keys: Mapping[str, bytes | None]) -> None:
             host.write(host.layout.pki / name, content, mode=0o600, owner=USER, restart=restart)
 
 
-def configure(host: Host, flags: Flags, settings: Settings, first_start: Flags, *, open_ports: bool = True) -> None:
-    """Write the member's certificate, settings and unit, after `install_keys`.
+def peers(host: Host, flags: Flags) -> list[str]:
+    """The gRPC addresses of the other members, as this host last knew them."""
+    known, node = record.read(PkiFolder(host.layout.pki), flags.get("--name")), agent.identity(host)
+    addresses = known.peers if known else [*founding.join_servers(host), *(node.members if node else ())]
+    return [address for address in dict.fromkeys(addresses) if address != grpc_address(flags)]
 
-    `first_start` is --initial-cluster or --join. It is ignored once the member has a log.
+
+def set_first_start(host: Host, flags: Flags, *, initial_cluster: str = "", servers: Sequence[str] = ()) -> None:
+    """Set what the member does without a Raft log. `initial_cluster` is ignored on a host that has been a member.
+
+    Call it before `install_keys`, so that an interrupted join never looks like the beginning of a new cluster.
     """
+    if initial_cluster and (founding.is_allowed(host) or not has_raft(flags)):
+        founding.begin(host, initial_cluster)
+    elif not has_raft(flags):
+        founding.join_through(host, ())
+    elif servers and not has_log(host.layout.member_data):
+        founding.join_through(host, servers)
+    elif not (initial_cluster and founding.is_under_way(host)):
+        _end_founding(host, flags)
+
+
+def _end_founding(host: Host, flags: Flags) -> None:
+    if has_raft(flags) and not founding.join_servers(host):
+        founding.join_through(host, peers(host, flags) or [grpc_address(flags)])
+
+
+def configure(host: Host, flags: Flags, settings: Settings, *, open_ports: bool = True) -> None:
+    """Write the member's certificate, settings and unit, after `set_first_start` and `install_keys`."""
     layout = host.layout
     if host.dry_run and not layout.pki.exists():
         return
     _issue_certificate(host, flags.get("--name"), [address_of(flags), *settings.tls_sans])
     settings.write(host, USER)
-    if not has_log(layout.member_data) or not layout.first_start.exists():
-        comment = "# Used only while the member has no Raft log."
-        host.write(layout.first_start, f"{comment}\n{units.FIRST_START_VARIABLE}={' '.join(first_start.words)}\n")
     if (audit := units.audit_directory(flags)) and not audit.exists():
         host.directory(audit, mode=0o700, owner=USER)
     if not layout.unit(MEMBER).exists():
@@ -169,6 +191,8 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
 
     A working member is restarted only while all others are healthy, and hands over leadership first.
     """
+    if not founding.is_under_way(host):  # an earlier release has left --initial-cluster in place
+        _end_founding(host, flags)
     running = services.is_active(MEMBER)
     if running and host.needs_restart(MEMBER):
         if not readiness_problem(host, flags):
@@ -177,6 +201,7 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
         host.progress("restarted the member")
     services.start(host, MEMBER)
     wait_until_ready(host, flags, timeout_s)
+    _end_founding(host, flags)
 
 
 def _step_down(host: Host, flags: Flags, timeout_s: float) -> None:
@@ -209,11 +234,18 @@ def join(host: Host, flags: Flags, servers: Sequence[str], timeout_s: float) -> 
     with connect(host, servers) as client:
         role = _role(client, name, timeout_s)
         if role not in (None, pb.Member.LEARNER):
+            if not has_log(host.layout.member_data) and not founding.is_allowed(host):
+                raise InstallError(
+                    f"{name} is already a voting member, but {host.layout.member_data} has no Raft log. If its disk is "
+                    f"not mounted, mount it. If the data is lost, run `steer cluster remove {name}`. Then repeat this "
+                    "command"
+                )
             apply(host, flags, timeout_s)
             return
         if role is None and has_log(host.layout.member_data):
             raise InstallError(
-                f"{name} was removed from the cluster: run `steer cluster uninstall` before it joins again"
+                f"{name} was removed from the cluster: run `steer cluster uninstall` before it joins again. If the "
+                "cluster was recovered without this member, run `steer cluster recover --apply` here instead"
             )
         host.change(f"add the member {name}")
         client.add_member(name, flags.get("--raft-listen"))

@@ -43,6 +43,11 @@ def restart(host: Host, unit: str) -> None:
         host.restarted(unit)
 
 
+def stop(host: Host, unit: str) -> None:
+    if properties(unit)["ActiveState"] != "inactive" and host.change(f"stop {unit}"):
+        run("systemctl", "stop", unit)
+
+
 def wait(problem: Callable[[], str], timeout_s: float, *, unit: str = "") -> None:
     """Wait until `problem` returns "". Raises InstallError at the timeout, or as soon as `unit` keeps exiting."""
     clock = SystemClock()

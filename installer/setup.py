@@ -13,8 +13,8 @@ from control.ca import files
 from control.ca.certificates import ca_hash, pem_blocks
 from control.ca.files import PkiFolder
 from control.ca.rotation import cluster_identity
-from control.member.joining import has_log
-from installer import agent, bootstrap, member, preflight, release, system, units, userconfig
+from control.member.joining import has_log, lost_log_message
+from installer import agent, bootstrap, founding, member, preflight, release, system, units, userconfig
 from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.hostfacts import Requirements
@@ -92,6 +92,10 @@ def make_plan(
         servers = servers or [member.grpc_address(member_flags)]
     before = installed_agent or agent.own_flags(layout, name, address, servers, pinned_hash) + inherited_agent
     agent_flags = before.without(options.unset).updated(options.node_flags)
+    identity = agent.identity(host)
+    known_servers = {*agent_flags.values("--server"), *(identity.members if identity else ())}
+    if not known_servers.intersection(servers):  # the cluster was restored at another address
+        agent_flags = agent_flags.updated(Flags.of(server=[*agent_flags.values("--server"), *servers]))
     if unknown := set(options.unset) - before.names - (installed_member or inherited_member).names:
         host.warn(f"--unset {', '.join(sorted(unknown))} has no effect, because this host has no such flag")
     tls_sans = list(dict.fromkeys((*shared.tls_sans, *options.tls_sans)))
@@ -110,7 +114,7 @@ def _check_unchanged(before: Flags, after: Flags) -> None:
             )
 
 
-def _check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
+def check(host: Host, plan: Plan, cluster_ahead_s: float = 0.0) -> None:
     if plan.member is not None:
         preflight.check_member_flags(plan.member)
     if plan.agent is not None:
@@ -155,12 +159,22 @@ def init(host: Host, options: Options) -> dict[str, Any]:
     shared = replace(Settings.read(host) or Settings(""), cluster=f"{cluster_name} {cluster_identity(keys['ca.crt'])}")
     plan = make_plan(host, options, shared, [], ca_hash(pem_blocks(keys["ca.crt"])[0]), control=True)
     assert plan.member is not None
-    _check(host, plan)
-    member.install_keys(host, keys)
-    _prepare(host, plan)
-    first_start = Flags.of(initial_cluster=f"{plan.name}={plan.member.get('--raft-listen')}")
-    member.configure(host, plan.member, plan.settings, first_start, open_ports=_manages_firewall(plan))
-    member.apply(host, plan.member, options.timeout_s)
+    must_rejoin = member.has_raft(plan.member) and not has_log(layout.member_data) and not founding.is_allowed(host)
+    peers = member.peers(host, plan.member) if must_rejoin else []
+    if must_rejoin and not peers:
+        raise InstallError(
+            f"{lost_log_message(plan.name, layout.member_data)}. To start over with an empty cluster, run `steer "
+            "cluster uninstall --force` first"
+        )
+    check(host, plan)
+    initial_cluster = f"{plan.name}={plan.member.get('--raft-listen')}"
+    member.set_first_start(host, plan.member, initial_cluster=initial_cluster, servers=peers)
+    _install_member(host, plan, keys)
+    if must_rejoin:
+        host.progress(f"{layout.member_data} has no Raft log: joining the cluster through {', '.join(peers)}")
+        member.join(host, plan.member, peers, options.timeout_s)
+    else:
+        member.apply(host, plan.member, options.timeout_s)
     host.progress("the control plane is ready")
     with member.connect(host, [member.grpc_address(plan.member)]) as client:
         result = _finish_control_host(host, plan, client, options.timeout_s)
@@ -192,8 +206,13 @@ def _new_keys(host: Host) -> dict[str, bytes]:
         return PkiFolder(Path(directory)).shared_files()
 
 
-def _manages_firewall(plan: Plan) -> bool:
-    return "--no-manage-firewall" not in plan.settings.node_flags
+def _install_member(host: Host, plan: Plan, keys: dict[str, bytes]) -> None:
+    assert plan.member is not None
+    member.install_keys(host, keys)
+    plan.settings.write(host, member.USER)  # from here on, a repeated join needs no valid token
+    _prepare(host, plan)
+    open_ports = "--no-manage-firewall" not in plan.settings.node_flags
+    member.configure(host, plan.member, plan.settings, open_ports=open_ports)
 
 
 def _finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: float) -> dict[str, Any]:
@@ -263,16 +282,14 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
         bootstrap.check_ports(
             address, member.ports(plan.member) if plan.member and member.has_raft(plan.member) else [port]
         )
-    _check(host, plan, cluster_ahead_s)
+    check(host, plan, cluster_ahead_s)
     if plan.member is None:
         _prepare(host, plan)
         _start_agent(host, plan, token.secret if is_new else "", options.timeout_s)
         return _result(plan)
     keys = keys or dict(bootstrap.prepare_join(server, token, name, control=True, has_joined=True, take_keys=True).keys)
-    member.install_keys(host, keys)
-    _prepare(host, plan)
-    first_start = Flags.of(join=",".join(servers) if member.has_raft(plan.member) else "")
-    member.configure(host, plan.member, plan.settings, first_start, open_ports=_manages_firewall(plan))
+    member.set_first_start(host, plan.member, servers=servers)
+    _install_member(host, plan, keys)
     member.join(host, plan.member, servers, options.timeout_s)
     with member.connect(host, [member.grpc_address(plan.member)]) as client:
         return _finish_control_host(host, plan, client, options.timeout_s)

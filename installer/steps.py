@@ -84,13 +84,13 @@ def configure_member(host: Host, request: Request) -> None:
     if not host.dry_run:
         preflight.check_member_flags(flags)
     others = [server for server in request.servers if server != member.grpc_address(flags)]
-    first_start = Flags.of(initial_cluster=request.initial_cluster) or Flags.of(join=",".join(others))
     settings = Settings.of(request.cluster, flags, Flags.from_lines(request.node_flags), request.tls_sans)
     _activate(host, request)
+    member.set_first_start(host, flags, initial_cluster=request.initial_cluster, servers=others)
     member.install_keys(host, request.keys)
     if request.restart:
         host.change("mark the member for a restart", restart=[MEMBER])
-    member.configure(host, flags, settings, first_start, open_ports=request.open_firewall)
+    member.configure(host, flags, settings, open_ports=request.open_firewall)
     if host.needs_restart(MEMBER) and not host.dry_run:
         run("systemctl", "daemon-reload")  # a member that keeps exiting gets its corrected flags at once
     if request.initial_cluster or has_log(host.layout.member_data):

@@ -7,6 +7,7 @@
     encryption-keys.json     what secrets are encrypted with in the data folder; every member holds the same
     service-account-keys.pem what service-account tokens are signed with, once that was rotated (see `service_account_keys`)
     join-node.json join-member.json   the settings that `steer cluster join` gets for a new host; the installer writes them
+    membership.json          shows that this member belongs to a cluster (see `control.member.record`)
     NAME.crt NAME.key        of a user
 
 Files are never overwritten by commands (except by rotations): a lost key cannot be
@@ -56,6 +57,10 @@ class PkiFolder:
     @property
     def encryption_keys(self) -> Path:
         return self.path / encryption_keys.FILE
+
+    @property
+    def membership(self) -> Path:
+        return self.path / "membership.json"
 
     def join_settings(self, *, control: bool) -> Path:
         return self.path / ("join-member.json" if control else "join-node.json")

@@ -8,6 +8,8 @@ vote.
 
 A member that votes already is not let in with an empty folder: what it had promised is gone with the old one. Once the
 data folder holds a log, `--join` is ignored.
+
+A member that has run before (`record`) joins the members that it last knew, even if it has `--initial-cluster`.
 """
 
 from __future__ import annotations
@@ -19,7 +21,8 @@ from pathlib import Path
 from typing import Final
 
 from control.ca.files import PkiFolder
-from control.config import ConfigError, MemberConfig
+from control.config import EMBEDDED, ConfigError, MemberConfig
+from control.member import record
 from control.member.certificate import ensure_valid
 from steersman.client import AsyncClient
 from steersman.clock import Clock
@@ -39,15 +42,36 @@ def has_log(data_dir: Path) -> bool:
     return any((data_dir / "raft").glob("snapshot-*"))
 
 
+def lost_log_message(name: str, data_dir: Path) -> str:
+    return (
+        f"{name} belongs to an existing cluster, but {data_dir} has no Raft log and no other member is known. It will "
+        "not create a second, empty cluster. Mount the disk that has the data, join through another member, or "
+        "restore a backup with `steer cluster restore` (see docs/operating/recover.md)"
+    )
+
+
 async def join(config: MemberConfig, clock: Clock) -> MemberConfig:
     """Wait until this member may join; returns its settings with the cluster's id.
 
     Raises:
         ConfigError: it cannot join, and waiting would not help.
     """
-    if not config.join or has_log(config.data_dir):
+    if config.store != EMBEDDED or has_log(config.data_dir):
         return config
     pki = PkiFolder(config.pki_dir)
+    known = record.read(pki, config.name)
+    if known is None and not config.join:
+        return config
+    servers = dict.fromkeys((*config.join, *(known.peers if known else ())))
+    servers.pop(config.advertised_grpc, None)
+    if not servers:
+        raise ConfigError(
+            f"{lost_log_message(config.name, config.data_dir)}. To start over with an empty cluster, run `steer "
+            f"cluster uninstall --force`. Without the installer, delete {pki.membership} and leave out --join"
+        )
+    if known:
+        log.warning("%s has no Raft log, although this member has run before: is its disk mounted?", config.data_dir)
+    config = replace(config, join=tuple(servers), initial_cluster={})
     ensure_valid(pki, config.name, clock)
     found = credentials(pki.ca_certificate, pki.certificate, pki.key)
     logged, logged_at = "", 0.0

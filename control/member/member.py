@@ -81,7 +81,7 @@ from control.insight.state import Collector
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
 from control.insight.targets import ROLES, Targets
-from control.member import backups, startup
+from control.member import backups, record, startup
 from control.member.certificate import ServingCertificate
 from control.member.clusterview import ClusterView
 from control.member.health import checks
@@ -345,6 +345,7 @@ class Member:
         )
         self._rest = RestServer(config.rest_listen, self._pki, self._router(), bridge)
         await self.store.start()
+        await record.write(config, self.members)
         await self._bridged.start()
         await self._rest.start()
         await self._bootstrap.start()
@@ -353,6 +354,7 @@ class Member:
         for name, part in (
             ("leadership", lambda: self.leadership.follow(self.store.leadership())),
             ("members", self.members.follow),
+            ("member record", lambda: record.follow(config, self.members)),
             ("revocations", self._authentication.revocations.follow),
             ("watch permissions", self.handlers.watching.open.follow),
             ("announcement", self._announce),

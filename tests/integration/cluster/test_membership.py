@@ -165,3 +165,30 @@ async def test_a_voter_with_an_empty_folder_is_turned_away(world):
     await world.until(lambda: member.ended is not None)
     assert f"{lost} is already a voter in cluster" in member.text()
     assert f"steer cluster remove {lost}" in member.text()
+
+
+async def test_the_first_member_never_founds_its_cluster_again(world):
+    await world.begin("a1")
+    first, founding = world.member("a1"), ("--initial-cluster", world.initial("a1"))
+    async with world.client("a1") as client:
+        await client.create(config_map("precious"))
+    first.end(9)
+    unmounted = first.data.rename(world.folder / "unmounted")
+    for flags in (founding, (), ("--join", first.grpc)):
+        first.log.unlink()
+        first.start(*flags)
+        await world.until(lambda: first.ended is not None or "is listening" in first.text())
+        assert first.ended == 1
+        assert "will not create a second, empty cluster" in first.text()
+    unmounted.replace(first.data)
+    first.start(*founding)
+    await world.led("a1")
+
+    await replace(world, "a1", "a2", "a1")
+    first.start(*founding)
+    await world.until(lambda: "waiting to join: run `steer cluster add a1" in first.text())
+    async with world.client("a2") as client:
+        await client.add_member("a1", first.raft)
+    assert await world.led("a1", "a2") == "a2"
+    async with world.client("a1") as client:
+        assert await client.get("configmaps", "precious")

@@ -29,3 +29,14 @@
       restart: "{{ control_queries is changed }}"
     secrets:
       keys: "{{ control_keys }}"
+
+# After the installation, because restore.yml needs installed members.
+- name: Check that the cluster's data exists
+  ansible.builtin.assert:
+    that: control_founding | bool or control_facts | selectattr('has_log') | list | length > 0
+    fail_msg: >-
+      These hosts belong to an existing cluster, but no control host has a Raft log in {{ steersman_data }}/control. The playbook
+      will not create a second, empty cluster. Mount the disks that have the data, or run restore.yml. Then run site.yml again.
+      To start over instead, run `steer cluster uninstall --force` on every host.
+    quiet: true
+  run_once: true

@@ -1,5 +1,12 @@
-# Whether there is no cluster yet: no control host has a log.
-control_founding: "{{ groups['control'] | map('extract', hostvars, 'common_look') | selectattr('has_log') | list | length == 0 }}"
+control_facts: "{{ groups['control'] | map('extract', hostvars, 'common_look') | list }}"
+control_joined_nodes: >-
+  {{ groups['nodes'] | default([]) | map('extract', hostvars) | selectattr('common_look', 'defined')
+  | selectattr('common_look.has_joined') | map(attribute='inventory_hostname') | list }}
+# Whether to create the cluster: no host has belonged to it, except members that an interrupted first run has started.
+# With an external etcd, members have no log, and the list of initial members creates nothing.
+control_founding: >-
+  {{ control_flags | join(' ') is search('etcd://') or (control_joined_nodes | length == 0 and
+  control_facts | selectattr('was_member') | rejectattr('initial_cluster', 'eq', steersman_initial_cluster) | list | length == 0) }}
 control_all_flags: >-
   {{ ['--cluster-cidr=' ~ steersman_cluster_cidr, '--service-cidr=' ~ steersman_service_cidr, '--dns-ip=' ~ steersman_dns_ip,
   '--cluster-domain=' ~ steersman_cluster_domain]
