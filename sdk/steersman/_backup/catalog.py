@@ -6,8 +6,9 @@ A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one t
     images.tar     the cluster's own images, as `steer image save` writes them
     cluster.tar    backup.json (the `Manifest`), state.snapshot, pki/ and objects.json
 
-`cluster.tar` is stored last, and its manifest has the checksums of the others. A backup that was interrupted has none,
-so it is never listed or restored.
+`cluster.tar` is stored last and atomically, and its manifest has the checksums of the others. A backup that was
+interrupted has none, so it is never listed or restored. A backup is damaged if its snapshots hold fewer bytes than its
+tag `size` says: an archive was deleted with restic, or an earlier version was killed while it stored `cluster.tar`.
 """
 
 from __future__ import annotations
@@ -17,18 +18,21 @@ import hashlib
 import io
 import tarfile
 import tempfile
-from collections.abc import Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from pathlib import Path
+from itertools import takewhile
+from pathlib import Path, PureWindowsPath
 from typing import Any, Final
 
 import msgspec
 
 from steersman import snapshots
-from steersman._backup.restic import BackupError, Restic, Upload
+from steersman._backup.restic import BackupError, LockedError, NoSpaceError, Restic, Upload
 from steersman._volumes.transfer import CHUNK, Progress
+from steersman.clock import rfc3339
 
 Document = dict[str, Any]
 
@@ -36,12 +40,16 @@ FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep
 TAG: Final = "steersman"
 CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
-COMPLETE, PARTIAL = "Complete", "Partial"
+COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
 LATEST: Final = "latest"
 ID_TIME: Final = "%Y%m%d-%H%M%S"  # an ID begins with the time in UTC
-ABANDONED_AFTER: Final = dt.timedelta(
-    days=2
-)  # the archives of a younger backup without a manifest may still be growing
+ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
+MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
+FORGET_BATCH: Final = 400  # snapshots in one command line
+
+
+class DamagedError(BackupError):
+    """The `cluster.tar` of a backup is truncated or invalid."""
 
 
 class Part(msgspec.Struct, frozen=True, rename="camel"):
@@ -84,6 +92,7 @@ class Manifest(msgspec.Struct, rename="camel"):
     images: Part | None = None
     skipped: list[Omission] = []
     failed: list[Omission] = []
+    cluster_uid: str = ""  # of the namespace kube-system; tells apart clusters that have the same name
 
     @property
     def status(self) -> str:
@@ -104,15 +113,24 @@ class Summary(msgspec.Struct, frozen=True):
     volumes: int
     size: int
     snapshot: str
+    cluster_uid: str = msgspec.field(default="", name="clusterUid")
 
 
 @dataclass(frozen=True)
 class Backup:
-    """An opened backup: its manifest, and the other files of `cluster.tar` by name."""
+    """An opened backup.
+
+    Attributes:
+        files: the other files of `cluster.tar`, by name.
+        is_default: the user named no backup, so what this one failed to save may be restored from an older one.
+        snapshots: the restic snapshot of each archive. After `restic copy`, these differ from the IDs in the manifest.
+    """
 
     restic: Restic
     manifest: Manifest
     files: Mapping[str, bytes]
+    is_default: bool = False
+    snapshots: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def objects(self) -> list[Document]:
@@ -121,12 +139,23 @@ class Backup:
     def read(self, part: Part) -> Generator[bytes, None, None]:
         """The bytes of an archive. Raises BackupError after the last of them if they are not those that were saved."""
         digest = hashlib.sha256()
-        with self.restic.download(part.snapshot, part.file) as stream:
+        with self.restic.download(self.snapshots.get(part.file, part.snapshot), part.file) as stream:
             while chunk := stream.read(CHUNK):
                 digest.update(chunk)
                 yield chunk
         if digest.hexdigest() != part.sha256:
             raise BackupError(f"{part.file} of backup {self.manifest.id} is damaged: restore another backup")
+
+    def older(self, file: str) -> Iterator[Backup]:
+        """The same cluster's older backups that have this archive, newest first. Raises BackupError."""
+        restic_snapshots, backups = _inventory(self.restic)
+        for summary in reversed(list(takewhile(lambda summary: summary.id != self.manifest.id, backups))):
+            same_cluster = summary.cluster == self.manifest.cluster and summary.cluster_uid in (
+                "",
+                self.manifest.cluster_uid,
+            )
+            if same_cluster and summary.status != DAMAGED and file in _archives(restic_snapshots, summary.id):
+                yield _open(self.restic, summary, restic_snapshots)
 
 
 class PartWriter(io.RawIOBase):
@@ -154,27 +183,36 @@ class PartWriter(io.RawIOBase):
 @contextmanager
 def writing(restic: Restic, manifest: Manifest, file: str, progress: Progress, *tags: str) -> Iterator[PartWriter]:
     """Add an archive to a backup."""
-    with restic.upload(file, manifest.cluster, (TAG, f"backup={manifest.id}", *tags)) as upload:
+    tags = (TAG, f"backup={manifest.id}", f"cluster-uid={manifest.cluster_uid}", *tags)
+    with restic.upload(file, manifest.cluster, tags, atomic=file == CLUSTER_FILE) as upload:
         yield PartWriter(upload, file, progress)
 
 
 def finish(restic: Restic, manifest: Manifest, files: Mapping[str, bytes], progress: Progress) -> Part:
     """Store `cluster.tar`, which makes the backup visible."""
-    size = sum(part.size for part in manifest.parts) + sum(map(len, files.values()))
-    tags = (f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}")
-    with (
-        writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer,
-        tarfile.open(fileobj=writer, mode="w|") as tar,
-    ):
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
         for name, content in {MANIFEST: msgspec.json.encode(manifest), **files}.items():
             entry = tarfile.TarInfo(name)
             entry.size, entry.mode = len(content), 0o600
             tar.addfile(entry, io.BytesIO(content))
+    size = sum(part.size for part in manifest.parts) + archive.tell()
+    tags = (f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}")
+    if manifest.parts and {part.file for part in manifest.parts} - set(_archives(restic.snapshots(TAG), manifest.id)):
+        raise BackupError(f"backup {manifest.id} was pruned while it was being made: repeat the command")
+    with writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer:
+        writer.write(archive.getvalue())
     return writer.part
 
 
 def _tags(snapshot: Document) -> dict[str, str]:
     return dict(tag.split("=", 1) for tag in snapshot.get("tags") or () if "=" in tag)
+
+
+def _archives(restic_snapshots: Sequence[Document], backup_id: str) -> dict[str, str]:
+    """The snapshot IDs of a backup's archives, by file name. The backup may have been made on Windows."""
+    own = (snapshot for snapshot in restic_snapshots if _tags(snapshot).get("backup") == backup_id)
+    return {PureWindowsPath(snapshot["paths"][0]).name: snapshot["id"] for snapshot in own}
 
 
 def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
@@ -188,11 +226,28 @@ def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
             int(tags["volumes"]),
             int(tags["size"]),
             snapshot["id"],
+            tags.get("cluster-uid", ""),
         )
         for snapshot in sorted(restic_snapshots, key=lambda snapshot: snapshot["time"])
         if "status" in (tags := _tags(snapshot))
     ]
     return sorted(finished, key=lambda summary: summary.time)
+
+
+def _inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
+    """Restic's snapshots, and the backups among them."""
+    restic_snapshots, sizes, stored = restic.snapshots(TAG), restic.sizes(TAG), Counter[str]()
+    for snapshot in restic_snapshots:
+        stored[_tags(snapshot).get("backup", "")] += sizes.get(snapshot["id"], 0)
+    return restic_snapshots, [
+        backup if stored[backup.id] >= backup.size else msgspec.structs.replace(backup, status=DAMAGED)
+        for backup in summaries(restic_snapshots)
+    ]
+
+
+def list_backups(restic: Restic) -> list[Summary]:
+    """The backups in a repository, oldest first. Raises BackupError."""
+    return _inventory(restic)[1]
 
 
 def select(backups: Sequence[Summary], name: str) -> Summary:
@@ -211,9 +266,18 @@ def select(backups: Sequence[Summary], name: str) -> Summary:
     return backups[-1]
 
 
-def open_backup(restic: Restic, name: str) -> Backup:
-    """Read the manifest and the small files of a backup. Raises BackupError."""
-    summary = select(summaries(restic.snapshots(TAG)), name)
+def open_backup(restic: Restic, name: str, *, skip_damaged: bool = True) -> Backup:
+    """Read the manifest and the small files of the backup with this ID, or of the latest. Raises BackupError."""
+    if name != LATEST or not skip_damaged:
+        restic_snapshots = restic.snapshots(TAG)
+        return _open(restic, select(summaries(restic_snapshots), name), restic_snapshots)
+    restic_snapshots, backups = _inventory(restic)
+    while select(backups, LATEST).status == DAMAGED and len(backups) > 1:
+        restic.warn(f"backup {backups.pop().id} is damaged, so an older backup is used")
+    return replace(_open(restic, backups[-1], restic_snapshots), is_default=True)
+
+
+def _open(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Backup:
     with restic.download(summary.snapshot, CLUSTER_FILE) as stream:
         content = stream.read()
     try:
@@ -221,9 +285,12 @@ def open_backup(restic: Restic, name: str) -> Backup:
             files = {entry.name: file.read() for entry in tar if (file := tar.extractfile(entry))}
         if msgspec.json.decode(files[MANIFEST])["format"] > FORMAT:
             raise BackupError(f"backup {summary.id} was made by a newer version: upgrade steer to read it")
-        return Backup(restic, msgspec.json.decode(files.pop(MANIFEST), type=Manifest), files)
+        manifest = msgspec.json.decode(files.pop(MANIFEST), type=Manifest)
+        if not content.endswith(bytes(2 * tarfile.BLOCKSIZE)):  # tarfile accepts an archive that ends between two files
+            raise tarfile.ReadError("unexpected end of data")
+        return Backup(restic, manifest, files, snapshots=_archives(restic_snapshots, summary.id))
     except (tarfile.TarError, KeyError, msgspec.MsgspecError) as error:
-        raise BackupError(f"backup {summary.id} is damaged ({error!r}): restore another backup") from None
+        raise DamagedError(f"backup {summary.id} is damaged ({error!r}): restore another backup") from None
 
 
 def verify(backup: Backup, progress: Progress) -> list[Omission]:
@@ -251,38 +318,80 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
     return damaged
 
 
-def expired(restic_snapshots: Sequence[Document], keep: int, now: dt.datetime) -> dict[str, list[str]]:
+def expired(
+    restic_snapshots: Sequence[Document],
+    keep: int,
+    now: dt.datetime,
+    is_intact: Callable[[Summary], bool] = lambda _backup: True,
+) -> dict[str, list[str]]:
     """The backups to delete, each with the IDs of its restic snapshots.
 
-    Of each cluster, the newest `keep` complete backups stay, and every partial backup that is newer than the oldest of
-    them. So a series of failures never pushes out the good backups.
+    Of each cluster, the newest `keep` complete and intact backups stay, and everything that is newer than the oldest of
+    them. So neither a series of failures nor a backup with a date in the future pushes out the good backups.
     """
-    backups, expired_ids = summaries(restic_snapshots), set()
-    for cluster in {backup.cluster for backup in backups}:
-        own = [backup for backup in backups if backup.cluster == cluster]
-        complete = [index for index, backup in enumerate(own) if backup.status == COMPLETE]
-        if len(complete) >= keep:
-            expired_ids |= {backup.id for backup in own[: complete[-keep]]}
-    finished, cutoff = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
+    backups = summaries(restic_snapshots)
+    # Earlier versions recorded no UID. Their backups count as those of the first cluster that did.
+    first_uids = {backup.cluster: backup.cluster_uid for backup in reversed(backups) if backup.cluster_uid}
+
+    def identity(name: str, uid: str) -> tuple[str, str]:
+        return name, uid or first_uids.get(name, "")
+
+    kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set()
+    for backup in reversed(backups):
+        cluster = identity(backup.cluster, backup.cluster_uid)
+        if kept[cluster] == keep:
+            expired_ids.add(backup.id)
+        elif backup.status == COMPLETE and backup.time <= rfc3339(now + MAX_CLOCK_SKEW) and is_intact(backup):
+            kept[cluster] += 1
+            if kept[cluster] == keep:
+                oldest_kept[cluster] = backup.id
+    finished, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
     result: dict[str, list[str]] = {}
     for snapshot in restic_snapshots:
-        backup_id = _tags(snapshot).get("backup", "")
-        if backup_id in expired_ids or (backup_id and backup_id not in finished and backup_id < cutoff):
+        tags = _tags(snapshot)
+        backup_id, cluster = tags.get("backup", ""), identity(snapshot["hostname"], tags.get("cluster-uid", ""))
+        is_leftover = backup_id not in finished and "" < backup_id < max(abandoned, oldest_kept.get(cluster, ""))
+        if backup_id in expired_ids or is_leftover:
             result.setdefault(backup_id, []).append(snapshot["id"])
     return result
 
 
+def _check_before_deleting(restic: Restic) -> None:
+    """If the repository has lost files, the old backups may be the only ones that can still be restored."""
+    try:
+        restic.run("check")
+    except (LockedError, NoSpaceError):
+        raise
+    except BackupError as error:
+        raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
+
+
 def prune(restic: Restic, keep: int, now: dt.datetime, *, dry_run: bool) -> list[str]:
-    """Delete the expired backups and free their space. Returns their IDs."""
-    restic_snapshots = restic.snapshots(TAG)
-    doomed = expired(restic_snapshots, keep, now)
-    if doomed and not dry_run:
-        restic.run("unlock")  # removes only the locks of processes that are gone
-        # Manifests first: if this is interrupted, no listed backup lacks its archives.
-        manifests = [backup.snapshot for backup in summaries(restic_snapshots) if backup.id in doomed]
-        archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
-        ordered = manifests + archives
-        for start in range(0, len(ordered), 400):  # a command line is limited in length
-            restic.run("forget", *ordered[start : start + 400])
-        restic.run("prune")
+    """Delete the expired backups and free their space. Returns their IDs. Raises BackupError."""
+    restic_snapshots, backups = _inventory(restic)
+    damaged = {backup.id for backup in backups if backup.status == DAMAGED}
+
+    def is_intact(backup: Summary) -> bool:
+        with suppress(DamagedError):
+            # The sizes that earlier versions recorded are not exact, so their backups must be opened.
+            if backup.id not in damaged and (backup.cluster_uid or _open(restic, backup, restic_snapshots)):
+                return True
+        restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
+        return False
+
+    doomed = expired(restic_snapshots, keep, now, is_intact)
+    if dry_run:
+        return sorted(doomed)
+    if doomed:
+        _check_before_deleting(restic)
+    # Manifests first: if this is interrupted, no listed backup lacks its archives.
+    manifests = [backup.snapshot for backup in backups if backup.id in doomed]
+    archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
+    for group in (manifests, archives):
+        for start in range(0, len(group), FORGET_BATCH):
+            restic.run("forget", *group[start : start + FORGET_BATCH])
+    try:
+        restic.run("prune")  # also if nothing has expired: an interrupted backup or prune leaves unused data
+    except NoSpaceError:
+        restic.run("prune", "--max-repack-size=0")  # deletes only the files that are completely unused
     return sorted(doomed)

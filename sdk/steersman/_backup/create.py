@@ -35,6 +35,7 @@ from steersman.version import VERSION
 Document = dict[str, Any]
 
 PAGE: Final = 500  # objects per request
+NOT_SAVED: Final = (("v1", "Event"), ("events.k8s.io/v1", "Event"), ("storage.steersman.io/v1", "TrashedVolume"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +69,7 @@ class Creator:
         files |= await self._state(manifest)
         objects = await self._objects(manifest)
         files[catalog.OBJECTS] = msgspec.json.encode(objects)
+        manifest.cluster_uid = (await self.client.get("namespaces", "kube-system"))["metadata"]["uid"]
         if not self.drill_namespace:
             await self._save_images(manifest)
         selection = select_volumes(objects, self.drill_namespace)
@@ -97,7 +99,11 @@ class Creator:
         """All objects as the API serves them. A namespace is restored from these, without starting a control plane."""
         objects: list[Document] = []
         for kind in await self.client.kinds():
-            if kind.stored_as or kind.kind == "Event" or not {"list", "create"} <= set(kind.verbs):
+            if (
+                kind.stored_as
+                or (kind.api_version, kind.kind) in NOT_SAVED
+                or not {"list", "create"} <= set(kind.verbs)
+            ):
                 continue
             token = ""
             try:

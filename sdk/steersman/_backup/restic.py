@@ -2,6 +2,8 @@
 
 Only features of restic 0.14 are used, because Debian 12 has that version. restic reads its own environment variables,
 such as the credentials for S3, so every storage backend of restic works.
+
+Reading takes no lock, so backups can be listed and restored from a repository that is full, read-only or locked.
 """
 
 from __future__ import annotations
@@ -13,7 +15,9 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
+import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -22,11 +26,23 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
-ALREADY_EXISTS: Final = re.compile("config file already exists|config already initialized")  # errors of `restic init`
+IGNORED_VARIABLES: Final = (
+    "RESTIC_REPOSITORY_FILE",
+    "RESTIC_HOST",  # would hide all backups, because their host is the cluster's name
+    "RESTIC_PROGRESS_FPS",  # would fill restic's output pipe during an upload
+)
+ALREADY_EXISTS: Final = re.compile("config (file )?already (exists|initialized)")  # each backend has its own wording
+NO_SPACE: Final = re.compile(
+    "no space left|not enough space|(quota|storage cap) exceeded|insufficient storage", re.IGNORECASE
+)
+LOCKED: Final = "repository is already locked"
+LOCK_WAIT_S: Final = 60  # for another process to release its lock
+LOCK_POLL_S: Final = 5
 NO_REPOSITORY: Final = re.compile(
     "unable to open config file.*(no such file|does not exist|cannot find)", re.IGNORECASE
 )
 NO_KEY: Final = "wrong password or no key found"
+STACK_FRAME: Final = re.compile(r"(github\.com/|golang\.org/|runtime\.|main\.)\S+$|\S+\.(go|s):\d+$")
 STOP_S: Final = 10.0  # for an interrupted restic to remove its lock
 ERROR_LINES: Final = 12
 
@@ -37,6 +53,14 @@ class BackupError(Exception):
 
 class ResticError(BackupError):
     """restic failed."""
+
+
+class LockedError(ResticError):
+    """Another process has locked the repository."""
+
+
+class NoSpaceError(ResticError):
+    """The repository's storage, or restic's temporary directory, is full."""
 
 
 @dataclass(slots=True)
@@ -86,30 +110,57 @@ class Restic:
             self.run("init")
         except ResticError as error:
             if ALREADY_EXISTS.search(str(error)):
-                self.run("cat", "config", "--no-lock")  # `init` does not check the password
+                self.run("cat", "config")  # checks the password, and that the repository can be locked
                 return False
             raise
         return True
 
     def run(self, *arguments: str) -> bytes:
-        """The output of a restic command."""
-        with self._process(arguments) as (_, output):
+        """The output of a restic command. If the repository is locked, this removes stale locks and waits for others."""
+        for attempt in range(1 + LOCK_WAIT_S // LOCK_POLL_S):
+            with suppress(LockedError):
+                return self._output(arguments)
+            if attempt == 1:
+                self.warn(f"another process has locked the repository: waiting for up to {LOCK_WAIT_S} s")
+            if attempt:
+                time.sleep(LOCK_POLL_S)
+            self._output(("unlock",))  # removes only the locks of processes that are gone
+        return self._output(arguments)
+
+    def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
+        with self._process(arguments, source) as (_, output):
             return output.read()
 
     def snapshots(self, tag: str) -> list[dict[str, Any]]:
         """The restic snapshots with this tag."""
-        return json.loads(self.run("snapshots", "--json", "--tag", tag)) or []
+        return json.loads(self.run("snapshots", "--no-lock", "--json", "--tag", tag)) or []
+
+    def sizes(self, tag: str) -> dict[str, int]:
+        """The number of bytes in each restic snapshot with this tag, by the snapshot's ID."""
+        results = json.loads(self.run("find", "--no-lock", "--json", "--tag", tag, "*"))
+        return {result["snapshot"]: sum(file.get("size", 0) for file in result["matches"]) for result in results}
 
     @contextmanager
-    def upload(self, file: str, host: str, tags: Sequence[str]) -> Iterator[Upload]:
-        """Store one file as a restic snapshot."""
+    def upload(self, file: str, host: str, tags: Sequence[str], *, atomic: bool = False) -> Iterator[Upload]:
+        """Store one file as a restic snapshot.
+
+        If this process is killed, restic sees the end of its input and stores a truncated file. `atomic` prevents that:
+        the file is buffered in memory, and restic starts when it is complete.
+        """
         tagged = [f"--tag={tag}" for tag in tags]
         arguments = ("backup", "--json", "--quiet", "--stdin", f"--stdin-filename={file}", f"--host={host}", *tagged)
-        with self._process(arguments) as (stream, output):
-            upload = Upload(stream)
-            yield upload
-            stream.close()
-            messages = [json.loads(line) for line in output if line.startswith(b"{")]
+        if atomic:
+            with _anonymous_file() as buffer:
+                yield (upload := Upload(buffer))
+                buffer.flush()
+                buffer.seek(0)
+                report = self._output(arguments, buffer)
+        else:
+            with self._process(arguments) as (stream, output):
+                yield (upload := Upload(stream))
+                stream.close()
+                report = output.read()
+        messages = [json.loads(line) for line in report.splitlines() if line.startswith(b"{")]
         summary = next((message for message in messages if message.get("message_type") == "summary"), None)
         if summary is None:
             raise ResticError(f"restic did not confirm that it stored {file}")
@@ -118,28 +169,31 @@ class Restic:
     @contextmanager
     def download(self, snapshot: str, file: str) -> Iterator[IO[bytes]]:
         """A stored file, to be read to its end."""
-        with self._process(("dump", snapshot, f"/{file}")) as (_, output):
+        with self._process(("dump", "--no-lock", snapshot, f"/{file}")) as (_, output):
             yield output
 
     @contextmanager
-    def _process(self, arguments: Sequence[str]) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
-        """Yields restic's standard input and output. Raises ResticError if it fails."""
-        environment = {**os.environ, "RESTIC_REPOSITORY": self.repository}
-        environment.pop("RESTIC_REPOSITORY_FILE", None)
+    def _process(
+        self, arguments: Sequence[str], source: IO[bytes] | None = None
+    ) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+        """Yields restic's standard input, which is `source` or a pipe, and its output. Raises ResticError if it fails."""
+        environment = {name: value for name, value in os.environ.items() if name not in IGNORED_VARIABLES}
+        environment["RESTIC_REPOSITORY"] = self.repository
         if self.password_file is not None:
             environment = {name: value for name, value in environment.items() if name not in PASSWORD_VARIABLES}
             environment["RESTIC_PASSWORD_FILE"] = str(self.password_file)
         pipe = subprocess.PIPE
         process = subprocess.Popen(
-            ("restic", *self.flags, *arguments), stdin=pipe, stdout=pipe, stderr=pipe, env=environment
+            ("restic", *self.flags, *arguments), stdin=source or pipe, stdout=pipe, stderr=pipe, env=environment
         )
-        assert process.stdin is not None
+        stdin = source or process.stdin
+        assert stdin is not None
         assert process.stdout is not None
         messages: deque[str] = deque(maxlen=ERROR_LINES)
         reader = threading.Thread(target=self._read_messages, args=(process.stderr, messages), daemon=True)
         reader.start()
         try:
-            yield process.stdin, process.stdout
+            yield stdin, process.stdout
         except BrokenPipeError:  # restic has exited, and its own message says why
             if not process.wait():
                 raise
@@ -148,26 +202,37 @@ class Restic:
             raise
         finally:
             with suppress(OSError):
-                process.stdin.close()
+                stdin.close()
             process.stdout.close()
             process.wait()
             reader.join(STOP_S)
         if process.returncode:
             reason = " ".join(map(_plain, messages)) or f"exit code {process.returncode}"
-            raise ResticError(self._explain(arguments[0], reason))
+            raise self._error(arguments[0], reason)
 
-    def _explain(self, command: str, reason: str) -> str:
+    def _error(self, command: str, reason: str) -> ResticError:
         if NO_KEY in reason:
-            return (
+            return ResticError(
                 f"wrong password for the repository {self.display_name}: give the password that it was created with, "
                 "in --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD"
             )
         if NO_REPOSITORY.search(reason):
-            return (
+            return ResticError(
                 f"there is no backup repository at {self.display_name}: check --repo or RESTIC_REPOSITORY, or make "
                 "the first backup with `steer backup create`"
             )
-        return f"restic {command} failed on {self.display_name}: {reason}"
+        failure = f"restic {command} failed on {self.display_name}: {reason}"
+        if LOCKED in reason:
+            return LockedError(
+                f"{failure}. Repeat the command when that process has finished. If it was killed on another machine, "
+                "its lock expires after 30 minutes"
+            )
+        if NO_SPACE.search(reason):
+            return NoSpaceError(
+                f"{failure}. Add space there, or delete old backups with `steer backup prune --keep N`, which needs a "
+                "few megabytes itself. Never delete files inside the repository"
+            )
+        return ResticError(failure)
 
     def _read_messages(self, stream: IO[bytes], messages: deque[str]) -> None:
         with stream:
@@ -175,8 +240,13 @@ class Restic:
                 line = raw_line.decode(errors="replace").strip()
                 if "retrying" in line:
                     self.warn(f"restic: {line}")
-                elif line:
+                elif line and not STACK_FRAME.match(line):
                     messages.append(line)
+
+
+def _anonymous_file() -> IO[bytes]:
+    """A file that a child process can inherit. On Linux it is in memory, which keeps private keys off the disk."""
+    return os.fdopen(os.memfd_create("backup"), "w+b") if hasattr(os, "memfd_create") else tempfile.TemporaryFile()
 
 
 def _plain(line: str) -> str:

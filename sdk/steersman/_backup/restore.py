@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import difflib
-import os
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
@@ -21,6 +20,7 @@ from steersman._backup.claims import VolumeRestorer
 from steersman._backup.restic import BackupError
 from steersman._backup.selection import label, of_kind
 from steersman._shared import localvolumes as local
+from steersman._shared.files import open_atomically
 from steersman._volumes import recovery
 from steersman._volumes.recovery import VOLUMES, VolumeError
 from steersman._volumes.transfer import DataExistsError
@@ -45,16 +45,22 @@ class Outcome(msgspec.Struct):
 
 
 def control_plane(backup: Backup, directory: Path) -> Outcome:
-    """Write the snapshot and the keys to a directory, from which a control plane can be started."""
-    if directory.exists() and any(directory.iterdir()):
-        raise BackupError(f"{directory} is not empty: name a new directory")
-    (directory / catalog.PKI).mkdir(parents=True, mode=0o700)
-    outcome = Outcome(backup.manifest.id)
-    for name, content in backup.files.items():
-        if name == catalog.STATE or PurePosixPath(name).parent.parts == (catalog.PKI,):
-            with open(directory / name, "xb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
-                file.write(content)
-            outcome.restored.append(str(directory / name))
+    """Write the snapshot and the keys to a directory, from which a control plane can be started.
+
+    The snapshot is written last, so no control plane can start from an incomplete directory.
+    """
+    keys = [name for name in backup.files if PurePosixPath(name).parent.parts == (catalog.PKI,)]
+    files = {directory / name: backup.files[name] for name in (*keys, catalog.STATE) if name in backup.files}
+    temporary = directory / ".incomplete"
+    for path in directory.rglob("*"):
+        is_restored = path in files and path.read_bytes() == files[path]
+        if not is_restored and path not in (temporary, directory / catalog.PKI):
+            raise BackupError(f"{directory} is not empty: name a new directory")
+    (directory / catalog.PKI).mkdir(parents=True, mode=0o700, exist_ok=True)
+    for path, content in files.items():
+        with open_atomically(path, 0o600, durable=True, temporary=temporary) as file:
+            file.write(content)
+    outcome = Outcome(backup.manifest.id, restored=list(map(str, files)))
     if catalog.STATE not in backup.files:
         outcome.failed.append(Omission(catalog.STATE, "this cluster's state was in etcd: restore it with etcdutl"))
     return outcome

@@ -2,55 +2,215 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import os
+import random
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
 from steersman._backup import catalog, restore
+from steersman._backup import restic as restic_module
 from steersman._backup.restic import PASSWORD_VARIABLES, BackupError, Restic
+from steersman.clock import SystemClock, rfc3339
+from tests.interruptions import Scenario, interrupt_each_step, run
+from tests.patience import wait_until
+from tests.restic import create_repository
 
 PROGRESS = Mock()
+NOW = SystemClock().now()
+FILES = {"pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
 
 
-def test_an_interrupted_upload_leaves_nothing_and_a_damaged_one_fails_verification(tmp_path: Path) -> None:
-    (tmp_path / "password").write_text("correct horse")
-    restic = Restic(str(tmp_path / "repository"), tmp_path / "password", ("--no-cache",))
-    assert restic.ensure_repository()
+@pytest.fixture
+def restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Restic:
+    for variable in PASSWORD_VARIABLES:
+        monkeypatch.delenv(variable, raising=False)
+    monkeypatch.setenv("RESTIC_PASSWORD", "secret")
+    monkeypatch.setenv("RESTIC_HOST", "laptop")  # restic 0.17 filters snapshots by it
+    create_repository(tmp_path / "repository", "secret")
+    return Restic(str(tmp_path / "repository"), None, ("--no-cache",))
+
+
+def manifest_of(number: int) -> catalog.Manifest:
+    """Backups with higher numbers are newer. All are less than a day old."""
+    time = NOW + dt.timedelta(hours=number - 10)
+    return catalog.Manifest(f"{time.strftime(catalog.ID_TIME)}-abcd", "prod", rfc3339(time), "0")
+
+
+def save(restic: Restic, number: int, size: int = 100_000) -> catalog.Manifest:
+    manifest = manifest_of(number)
+    with catalog.writing(restic, manifest, "images.tar", PROGRESS) as writer:
+        writer.write(random.Random(number).randbytes(size))
+    manifest.images = writer.part
+    catalog.finish(restic, manifest, FILES, PROGRESS)
+    return manifest
+
+
+def is_readable(restic: Restic, name: str = "latest") -> bool:
+    backup = catalog.open_backup(restic, name)
+    return bool(b"".join(backup.read(backup.manifest.images)))
+
+
+def largest_pack(restic: Restic) -> Path:
+    return max(Path(restic.repository).glob("data/*/*"), key=lambda path: path.stat().st_size)
+
+
+def test_a_wrong_password_or_path_is_explained(restic: Restic, tmp_path: Path) -> None:
     assert not restic.ensure_repository()
     (tmp_path / "wrong").write_text("battery staple")
     with pytest.raises(BackupError, match=r"^wrong password for the repository"):
-        Restic(restic.repository, tmp_path / "wrong", restic.flags).ensure_repository()
+        replace(restic, password_file=tmp_path / "wrong").ensure_repository()
     with pytest.raises(BackupError, match=r"^there is no backup repository at"):
-        Restic(str(tmp_path / "other"), tmp_path / "password", restic.flags).snapshots(catalog.TAG)
-    manifest, rows = catalog.Manifest("20260101-000000-abcd", "prod", "2026-01-01T00:00:00Z", "0"), os.urandom(1 << 20)
+        replace(restic, repository=str(tmp_path / "other")).snapshots(catalog.TAG)
 
-    def interrupted() -> None:
-        with catalog.writing(restic, manifest, "cut.tar", PROGRESS) as writer:
-            writer.write(bytes(1 << 20))
-            raise ConnectionError
 
-    with pytest.raises(ConnectionError):
-        interrupted()
-    with catalog.writing(restic, manifest, "images.tar", PROGRESS) as writer:
-        writer.write(rows)
-    manifest.images = writer.part
-    catalog.finish(restic, manifest, {"pki/ca.key": b"private", "pki/../escape": b""}, PROGRESS)
-    assert len(list((tmp_path / "repository" / "snapshots").iterdir())) == 2
+def test_an_existing_repository_is_recognized_by_the_b2_backends_message(
+    restic: Restic, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    message = "Fatal: create repository at b2:bucket failed: config already exists"
+    (tmp_path / "restic").write_text(f'#!/bin/sh\n[ "$2" != init ] || {{ echo "{message}" >&2; exit 1; }}\n')
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert not restic.ensure_repository()
 
-    backup = catalog.open_backup(restic, "latest")
-    assert b"".join(backup.read(writer.part)) == rows
-    assert restore.control_plane(backup, tmp_path / "out").restored == [str(tmp_path / "out/pki/ca.key")]
-    assert (tmp_path / "out/pki/ca.key").stat().st_mode & 0o777 == 0o600
-    with pytest.raises(BackupError, match="not empty"):
-        restore.control_plane(backup, tmp_path / "out")
 
-    pack = max((tmp_path / "repository" / "data").glob("*/*"), key=lambda path: path.stat().st_size)
+def test_a_failed_upload_leaves_nothing(restic: Restic) -> None:
+    with suppress(ConnectionError), catalog.writing(restic, manifest_of(1), "cut.tar", PROGRESS) as writer:
+        writer.write(bytes(1 << 20))
+        raise ConnectionError
+    assert not restic.snapshots(catalog.TAG)
+
+
+def finish(repository: str) -> None:
+    catalog.finish(Restic(repository, None, ("--no-cache",)), manifest_of(1), FILES, PROGRESS)
+
+
+def test_a_backup_that_is_killed_in_its_last_step_is_not_truncated(restic: Restic) -> None:
+    assert run(partial(finish, restic.repository), target="kill-during at run restic #1").status == -9
+    assert catalog.open_backup(restic, "latest").files == FILES
+
+
+def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_nor_counted(restic: Restic) -> None:
+    good, truncated = save(restic, 1), manifest_of(3)
+    restic.run("forget", save(restic, 2).images.snapshot)
+    tags = (f"time={truncated.time}", "status=Complete", "volumes=0", "size=90000")
+    with catalog.writing(restic, truncated, catalog.CLUSTER_FILE, PROGRESS, *tags) as writer:
+        writer.write(bytes(65536))
+    assert catalog.prune(restic, 1, NOW, dry_run=True) == []
+    assert catalog.open_backup(restic, "latest").manifest.id == good.id
+    assert [backup.status for backup in catalog.list_backups(restic)] == ["Complete", "Damaged", "Damaged"]
+
+
+def test_a_backup_stays_readable_when_restic_changes_its_snapshot_ids(restic: Restic) -> None:
+    save(restic, 1)
+    restic.run("tag", "--add=offsite", "--host=prod")
+    assert is_readable(restic)
+
+
+def test_damage_fails_verification_and_a_lost_file_stops_pruning(restic: Restic) -> None:
+    old = save(restic, 1)
+    save(restic, 2, 200_000)
+    pack = largest_pack(restic)
     pack.chmod(0o600)
     with pack.open("r+b") as file:
         os.pwrite(file.fileno(), b"bit rot", 1000)
-    assert [damage.what for damage in catalog.verify(backup, PROGRESS)] == ["images.tar"]
+    assert "images.tar" in [damage.what for damage in catalog.verify(catalog.open_backup(restic, "latest"), PROGRESS)]
+    pack.unlink()
+    with pytest.raises(BackupError, match="No backup was deleted"):
+        catalog.prune(restic, 1, NOW, dry_run=False)
+    assert is_readable(restic, old.id)
+
+
+def test_a_lock_never_blocks_reading_and_blocks_writing_only_while_its_process_lives(
+    restic: Restic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    save(restic, 1)
+    monkeypatch.setattr(restic_module, "LOCK_WAIT_S", 0, raising=False)
+    # This command takes an exclusive lock, and then waits for the new password.
+    command = ["restic", "--no-cache", "-r", restic.repository, "key", "passwd"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE) as holder:
+        try:
+            wait_until(lambda: any(Path(restic.repository).glob("locks/" + "?" * 64)), "the lock")
+            assert is_readable(restic)
+            with pytest.raises(BackupError, match=f"PID {holder.pid} .* Repeat the command"):
+                restic.ensure_repository()
+        finally:
+            holder.kill()
+    restic.ensure_repository()
+    assert is_readable(restic, save(restic, 2).id)
+
+
+def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path) -> None:
+    (disk := tmp_path / "disk").mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=3m", "tmpfs", disk], check=True)
+    try:
+        restic = replace(restic, repository=shutil.move(restic.repository, disk))
+        old, _ = save(restic, 1, 1 << 20), save(restic, 2, 1 << 20)
+        with suppress(OSError):
+            (disk / "filler").write_bytes(bytes(1 << 20))
+        assert is_readable(restic)
+        (disk / "filler").unlink()
+        with pytest.raises(BackupError, match=r"no space left.*steer backup prune"):
+            save(restic, 3, 1 << 20)
+        assert catalog.prune(restic, 1, NOW, dry_run=False) == [old.id]
+        assert is_readable(restic, save(restic, 3, 1 << 20).id)
+    finally:
+        subprocess.run(["umount", disk], check=True)
+
+
+def test_an_interrupted_prune_can_be_repeated(restic: Restic, tmp_path: Path) -> None:
+    save(restic, 1)
+    newest = save(restic, 2)
+
+    @contextmanager
+    def prepare() -> Iterator[Scenario]:
+        path = Path(shutil.copytree(restic.repository, tempfile.mkdtemp(dir=tmp_path), dirs_exist_ok=True))
+        copy = replace(restic, repository=str(path))
+
+        def check(_result: object) -> None:
+            listed = [backup.id for backup in catalog.summaries(copy.snapshots(catalog.TAG))]
+            assert newest.id in listed
+            assert all(is_readable(copy, name) for name in listed)
+
+        yield Scenario(
+            ["backup", "prune", "--keep=1", "--repo", path, "--restic-flag=--no-cache"],
+            lambda: sorted(file.name for file in (*path.glob("snapshots/*"), *path.glob("data/*/*"))),
+            check,
+        )
+
+    assert interrupt_each_step(prepare, sample=0, always=["kill at run restic #6"])
+
+
+def test_an_interrupted_restore_of_the_control_plane_can_be_repeated(restic: Restic, tmp_path: Path) -> None:
+    save(restic, 1)
+
+    @contextmanager
+    def prepare() -> Iterator[Scenario]:
+        path = Path(tempfile.mkdtemp(dir=tmp_path), "restored")
+
+        def state() -> dict[str, tuple[bytes, int]]:
+            files = filter(Path.is_file, path.rglob("*"))
+            return {file.name: (file.read_bytes(), file.stat().st_mode & 0o777) for file in files}
+
+        def check(_result: object) -> None:
+            complete = {"ca.key": (b"private", 0o600), catalog.STATE: (b"state", 0o600)}
+            assert catalog.STATE not in state() or state() == complete
+
+        flags = ["--repo", restic.repository, "--restic-flag=--no-cache"]
+        yield Scenario(["backup", "restore", "--control-plane", path, *flags], state, check)
+
+    interrupt_each_step(prepare, sample=0, always=["kill-during at open #2", "kill at exit #1"])
+    with pytest.raises(BackupError, match="not empty"):
+        restore.control_plane(catalog.open_backup(restic, "latest"), tmp_path)
 
 
 def test_a_missing_program_repository_or_password_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -38,7 +38,8 @@ CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
 _backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
 
 
-def _repository_options(command: Command) -> Command:
+def repository_options(command: Command) -> Command:
+    """Add the flags that `open_repository` takes, and --output."""
     options = (
         click.option(
             "--repo",
@@ -66,9 +67,10 @@ def _repository_options(command: Command) -> Command:
 
 
 @contextmanager
-def _opened(
+def open_repository(
     repo: str, password_file: Path | None, restic_flags: tuple[str, ...]
 ) -> Iterator[tuple[Restic, TransferProgress]]:
+    """The repository and a progress display. Errors in the block become the command's error message."""
     try:
         with transfer_progress() as progress:
             yield Restic(repo, password_file, restic_flags, progress.warn), progress
@@ -128,7 +130,7 @@ def backup() -> None:
     show_default=True,
     help="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
 )
-@_repository_options
+@repository_options
 @click.pass_obj
 @on_interrupt(
     "An unfinished backup is not listed and cannot be restored. Earlier backups are unchanged, and no volume stays "
@@ -147,7 +149,7 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
     if session.explicit_namespace:
         raise click.UsageError("a backup always covers the whole cluster: leave out --namespace")
     cluster = configuration.load(session.config, session.cluster)
-    with _opened(**repository) as (restic, progress), ClusterRegistry.of(cluster) as registry:
+    with open_repository(**repository) as (restic, progress), ClusterRegistry.of(cluster) as registry:
         manifest, added = session.run(
             lambda client: Creator(client, registry, restic, cluster.name, progress, math.ceil(max_freeze)).run()
         )
@@ -161,7 +163,7 @@ def create(session: Session, /, max_freeze: float, output: str, **repository: An
 
 
 @backup.command("list")
-@_repository_options
+@repository_options
 def list_(output: str, **repository: Any) -> None:
     """List the backups in a repository, oldest first. This needs no cluster.
 
@@ -169,8 +171,8 @@ def list_(output: str, **repository: Any) -> None:
     Examples:
       steer backup list --repo /mnt/backups
     """
-    with _opened(**repository) as (restic, _):
-        backups = catalog.summaries(restic.snapshots(catalog.TAG))
+    with open_repository(**repository) as (restic, _):
+        backups = catalog.list_backups(restic)
     if output == "json":
         print_json({"backups": msgspec.to_builtins(backups)})
     elif backups:
@@ -182,7 +184,7 @@ def list_(output: str, **repository: Any) -> None:
 
 @backup.command()
 @_backup_argument
-@_repository_options
+@repository_options
 def verify(backup_id: str, output: str, **repository: Any) -> None:
     """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
 
@@ -192,8 +194,8 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
     Examples:
       steer backup verify
     """
-    with _opened(**repository) as (restic, progress):
-        opened = catalog.open_backup(restic, backup_id)
+    with open_repository(**repository) as (restic, progress):
+        opened = catalog.open_backup(restic, backup_id, skip_damaged=False)
         damaged = catalog.verify(opened, progress)
     manifest = opened.manifest
     _warn_of_gaps(manifest)
@@ -224,11 +226,10 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
     "--to", "target", default="", metavar="NODE", help="Node for the data.  [default: each volume's own node]"
 )
 @click.option("--overwrite", is_flag=True, help="Replace the data that volumes have now. Their pods must be stopped.")
-@_repository_options
+@repository_options
 @click.pass_obj
 @on_interrupt(
-    "The restore is incomplete. Each volume was restored completely or not at all. Run the command again to continue. "
-    "With --control-plane, delete the directory first."
+    "The restore is incomplete. Each volume was restored completely or not at all. Run the command again to continue."
 )
 def restore(
     session: Session,
@@ -266,7 +267,7 @@ def restore(
         _check_new_name(into, of_claim=bool(claim))
     if control_plane and (target or overwrite):
         raise click.UsageError("--to and --overwrite do not apply to --control-plane")
-    with _opened(**repository) as (restic, progress):
+    with open_repository(**repository) as (restic, progress):
         opened = catalog.open_backup(restic, backup_id)
         manifest = opened.manifest
         progress.begin(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")
@@ -307,7 +308,7 @@ def restore(
 @backup.command()
 @click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
 @click.option("--dry-run", is_flag=True, help="Only print the backups that would be deleted.")
-@_repository_options
+@repository_options
 @on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
 def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
     """Delete old backups and free their space. This needs no cluster.
@@ -316,7 +317,7 @@ def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
     Examples:
       steer backup prune --keep 14
     """
-    with _opened(**repository) as (restic, progress):
+    with open_repository(**repository) as (restic, progress):
         progress.begin(f"pruning {restic.display_name}")
         deleted = catalog.prune(restic, keep, SystemClock().now(), dry_run=dry_run)
     if output == "json":

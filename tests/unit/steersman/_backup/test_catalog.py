@@ -46,6 +46,14 @@ def test_an_interrupted_backup_is_deleted_only_when_it_cannot_be_running_any_mor
     assert expired(1, backup(10, ""), backup(19, "")) == {"10-prod-volume"}
 
 
+def test_neither_a_date_in_the_future_nor_another_cluster_of_the_same_name_pushes_out_a_backup() -> None:
+    def with_uid(day: int, uid: str) -> list[dict[str, Any]]:
+        return [snapshot | {"tags": [*snapshot["tags"], f"cluster-uid={uid}"]} for snapshot in backup(day)]
+
+    assert expired(1, backup(19), backup(30)) == set()
+    assert expired(1, backup(1), with_uid(2, "lost"), with_uid(3, "reinstalled")) == {"1-prod", "1-prod-volume"}
+
+
 def test_the_latest_backup_is_a_finished_one_and_is_not_guessed_among_clusters() -> None:
     assert catalog.select(catalog.summaries([*backup(2), *backup(1), *backup(3, "")]), "latest").snapshot == "2-prod"
     with pytest.raises(BackupError, match="clusters prod, test"):

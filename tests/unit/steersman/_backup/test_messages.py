@@ -53,7 +53,7 @@ def test_ctrl_c_says_what_to_do(
     words: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(backup, "configuration", Mock())
-    monkeypatch.setattr(backup, "_opened", Mock(side_effect=KeyboardInterrupt))
+    monkeypatch.setattr(backup, "open_repository", Mock(side_effect=KeyboardInterrupt))
     monkeypatch.setattr(volume, "_listing", Mock(side_effect=KeyboardInterrupt))
     assert main.run(words.split()) == 130
     assert "Run the command again" in capsys.readouterr().err
