@@ -161,4 +161,9 @@ def main(kind: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    try:
+        main(sys.argv[1])
+    except OSError as error:
+        sys.exit(f"setup: cannot create {VENV}: {error}")
+    except KeyboardInterrupt:
+        sys.exit("setup: interrupted")

@@ -1,6 +1,6 @@
 """System packages that are installed when they are first needed, with apt or dnf.
 
-`install-packages.sh` does the work. It only adds packages, and never removes, upgrades or reconfigures one.
+`install-packages.sh` does the work. Its header says which changes to installed packages it refuses.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 INSTALL: Final = ("bash", str(Path(__file__).with_name("install-packages.sh")))
+NOTICES: Final = ("Adding ", "Upgrading ", "Continue? ", "warning: ")  # lines of the script that are shown at once
 
 
 def can_install() -> bool:
@@ -23,13 +24,15 @@ def can_install() -> bool:
 def install(*packages: str) -> str:
     """Install packages, and name them with their dependencies on standard error first.
 
+    In a terminal, the user is asked before an installed package is upgraded.
     Returns why that failed, or "" when it did not.
     """
     errors = []
-    with subprocess.Popen((*INSTALL, *packages), stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as script:
+    stdin = None if os.isatty(0) and os.isatty(2) else subprocess.DEVNULL
+    with subprocess.Popen((*INSTALL, *packages), stdin=stdin, stderr=subprocess.PIPE, text=True) as script:
         assert script.stderr is not None
         for line in script.stderr:
-            if line.startswith("Adding "):
+            if line.startswith(NOTICES):
                 print(line, end="", file=sys.stderr)
             else:
                 errors.append(line)

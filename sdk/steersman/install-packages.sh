@@ -1,46 +1,50 @@
 #!/usr/bin/env bash
-# Install system packages with apt or dnf, without removing, upgrading or reconfiguring a package that is installed.
-# The package manager is asked for its plan first. A plan that does more than add packages is refused.
-# Used by scripts/setup, steersman.debian and the Ansible roles. Needs root.
+# Install system packages with apt or dnf. Used by scripts/setup, steersman.debian and the Ansible roles. Needs root.
 #
-#   install-packages.sh [--start-services] PACKAGE… [--optional PACKAGE…]
+#   install-packages.sh [--start-services] [--yes] PACKAGE… [--optional PACKAGE…]
 #
+# The package manager is asked for its plan first. A plan that removes a package, or upgrades a PROTECTED one, is refused.
+# Other upgrades that the new packages require are listed. In a terminal they need confirmation, unless --yes is given.
 # An optional package that cannot be added is skipped with a warning. The services of new packages are neither started
 # nor enabled, unless --start-services is given.
 # shellcheck disable=SC2317  # the functions of apt and dnf are called by computed names
 set -euo pipefail
 export LC_ALL=C PATH=$PATH:/usr/sbin:/sbin
 
-# The packages that a run is adding. The file outlives a killed run, so that the next run may finish these and no others.
+# Container runtimes, Docker, firewalls, the SSH server and the kernel. Upgrading one can stop applications or lock users out.
+PROTECTED='containerd.*|runc|crun|conmon|cri-o.*|podman.*|lxc|lxd|incus|docker.*|moby-.*'
+PROTECTED+='|ufw|firewalld|nftables|iptables(-nft|-legacy|-services|-persistent)?|netfilter-persistent|shorewall.*|ferm'
+PROTECTED+='|ssh|openssh|openssh-server|dropbear.*'
+PROTECTED+='|linux-(image|modules|generic|virtual).*|kernel(-rt|-uek|-64k)?(-core|-modules.*)?|(raspberrypi|proxmox|pve)-kernel.*'
+
+# Two lines: the packages that a run is adding, and those that it is upgrading. The file outlives a killed run, so that
+# the next run may finish these packages and no others.
 JOURNAL=${STEERSMAN_INSTALL_JOURNAL:-/var/cache/steersman-installing}
 
 say() { printf '%s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 
-# Each *_plan sets `additions` to all the packages that would be added, or fails and sets `problem`.
-additions="" problem=""
+# Each *_plan sets `steps` to lines such as "add runc" or "upgrade login", or fails and sets `problem`.
+steps="" problem=""
 
 apt_get() {
   # Ubuntu's needrestart would restart unrelated services after an installation.
   DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o Acquire::Retries=3 -o DPkg::Lock::Timeout=600 \
-    -o APT::Get::AutomaticRemove=false --no-install-recommends "$@"
+    -o APT::Get::AutomaticRemove=false -o DPkg::Options::=--force-confold --no-install-recommends "$@"
 }
 
 apt_refresh() { apt_get update || say "warning: apt-get update failed; continuing with the package lists that apt has"; }
 
 apt_plan() {
-  local plan changes
+  local plan
   plan=$(apt_get --simulate --no-upgrade install "$@" 2>&1) || { problem=$(tail -n 8 <<<"$plan"); return 1; }
-  additions=$(awk '$1 == "Inst" { print $2 }' <<<"$plan" | xargs)
   # An upgrade has the installed version in brackets. A "Conf" without an "Inst" finishes an earlier installation.
-  changes=$(awk -v unfinished="$unfinished " '
+  steps=$(awk -v unfinished="$unfinished " '
     $1 == "Inst" { added[$2] }
     index(unfinished, " " $2 " ") { next }
     $1 == "Remv" || $1 == "Purg" { print "remove " $2 }
-    $1 == "Inst" && $3 ~ /^\[/ { print "upgrade " $2 }
-    $1 == "Conf" && !($2 in added) { print "configure the half-installed " $2 }' <<<"$plan" | paste -sd, | sed 's/,/, /g')
-  problem="apt would $changes"
-  [ -z "$changes" ]
+    $1 == "Inst" { print ($3 ~ /^\[/ ? "upgrade " : "add ") $2 }
+    $1 == "Conf" && !($2 in added) { print "configure the half-installed " $2 }' <<<"$plan")
 }
 
 apt_install() {
@@ -48,12 +52,12 @@ apt_install() {
   $start_services || export SYSTEMD_OFFLINE=1  # systemctl ignores the packages' requests to start their services
   if [ -n "$unfinished" ]; then
     # shellcheck disable=SC2086
-    DEBIAN_FRONTEND=noninteractive dpkg --configure $unfinished >/dev/null 2>&1 || true  # apt reports what remains broken
+    DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure $unfinished >/dev/null 2>&1 || true  # apt reports the rest
   fi
-  echo "$unfinished $additions" >"$JOURNAL"
+  printf '%s\n' "$earlier_additions $additions" "$earlier_upgrades $upgrades" >"$JOURNAL"
   apt_get --yes --no-remove --no-upgrade install "$@" >/dev/null || return 1
   for package in "$@"; do
-    ! $start_services && [[ " $unfinished $additions " == *" $package "* ]] || continue
+    ! $start_services && [[ " $earlier_additions $additions " == *" $package "* ]] || continue
     units=$(dpkg-query --listfiles "$package" | sed -En 's,.*/systemd/system/([^/@]+\.(service|socket|timer))$,\1,p')
     # shellcheck disable=SC2086
     [ -z "$units" ] || systemctl disable --quiet $units 2>/dev/null || true  # there may be no systemd
@@ -61,58 +65,88 @@ apt_install() {
   rm -f "$JOURNAL"
 }
 
-dnf_get() { dnf --setopt=install_weak_deps=False --setopt=best=False "$@"; }
+dnf_get() { dnf --setopt=install_weak_deps=False --setopt=best=False --setopt='*.skip_if_unavailable=True' "$@"; }
 
 dnf_refresh() { dnf_get --quiet --refresh makecache >/dev/null || say "warning: dnf could not refresh its package lists"; }
 
 dnf_plan() {
-  local plan changes
-  plan=$(COLUMNS=200 dnf_get --assumeno install "$@" 2>&1) && { additions=""; return 0; }  # nothing to do
+  local plan
+  plan=$(COLUMNS=200 dnf_get --assumeno install "$@" 2>&1) && { steps=""; return 0; }  # nothing to do
   grep -q '^Transaction Summary' <<<"$plan" || { problem=$(tail -n 8 <<<"$plan"); return 1; }
   # The plan is a table with headings such as "Installing dependencies:". Each package's row starts with one space.
-  plan=$(awk '/^Transaction Summary/ { exit }
-    /^[A-Z].*:$/ { action = tolower($1); sub(/:/, "", action) }
-    $1 == "replacing" { if (action == "installing") print "removing", $2; next }
-    action && /^ [^ ]/ { print action, $1 }' <<<"$plan")
-  additions=$(awk '$1 == "installing" { print $2 }' <<<"$plan" | xargs)
-  changes=$(awk '$1 != "installing"' <<<"$plan" | paste -sd, | sed 's/,/, /g')
-  problem="dnf would be $changes"
-  [ -z "$changes" ]
+  # dnf5's progress report, which comes before the table's header, has the same shape.
+  steps=$(awk '/^Transaction Summary/ { exit }
+    /^ ?Package( +Arch| *$)/ { in_table = 1; next }
+    !in_table { next }
+    /^[A-Z].*:$/ { action = /^Installing/ ? "add" : /^Upgrading/ ? "upgrade" : /^Removing/ ? "remove" : /^Skipping/ ? "" : "change" }
+    $1 == "replacing" { if ($2 != package && $2 != package "." architecture) print "remove", $2; next }
+    action && /^ [^ ]/ { package = $1; architecture = $2; print action, package }' <<<"$plan")
+  [ -n "$steps" ] || { problem="dnf's plan was not understood: $(tail -n 20 <<<"$plan")"; return 1; }
 }
 
 dnf_install() { dnf_get --quiet --assumeyes install "$@" >/dev/null; }  # RPM packages do not start their services
+
+# Set `additions` and `upgrades` for installing these packages, or fail and set `problem`.
+plan() {
+  local refused
+  additions="" upgrades="" needs_system_upgrade=false
+  "${manager}_plan" "$@" || return 1
+  additions=$(sed -n 's/^add //p' <<<"$steps" | xargs)
+  upgrades=$(sed -n 's/^upgrade //p' <<<"$steps" | xargs)
+  if [ "$manager" = dnf ] && grep -Eqx 'upgrade openssl(-libs)?' <<<"$steps"; then
+    needs_system_upgrade=true
+    problem="dnf would upgrade OpenSSL, which stops the SSH server unless OpenSSH is upgraded with it"
+    return 1
+  fi
+  refused=$(awk -v protected="^($PROTECTED)(:.*)?\$" 'NF && $1 != "add" && ($1 != "upgrade" || $2 ~ protected)' <<<"$steps")
+  problem="$manager would ${refused//$'\n'/, }"
+  [ -z "$refused" ]
+}
 
 # Set `selected` to the required packages and those optional ones that can be added.
 select_packages() {
   local package
   selected=("${required[@]}" "${optional[@]}")
-  "${manager}_plan" "${selected[@]}" && return 0
+  plan "${selected[@]}" && return 0
   $refreshed || return 1
   selected=("${required[@]}")
-  [ "${#selected[@]}" = 0 ] || "${manager}_plan" "${selected[@]}" || return 1
+  [ "${#selected[@]}" = 0 ] || plan "${selected[@]}" || return 1
   for package in "${optional[@]}"; do
-    if "${manager}_plan" "${selected[@]}" "$package"; then
+    if plan "${selected[@]}" "$package"; then
       selected+=("$package")
     else
       say "warning: skipping the optional package $package: $problem"
     fi
   done
-  additions=""
-  [ "${#selected[@]}" = 0 ] || "${manager}_plan" "${selected[@]}"
+  additions="" upgrades=""
+  [ "${#selected[@]}" = 0 ] || plan "${selected[@]}"
+}
+
+confirm_upgrades() {
+  local answer
+  [ -n "$upgrades" ] && [ "$upgrades" != "$confirmed" ] || return 0
+  say "Upgrading these installed packages, as the new ones require: $upgrades"
+  if ! $assume_yes && [ -t 0 ]; then
+    say "Continue? [Y/n]"
+    read -r answer && [[ ${answer,,} =~ ^(y|yes|)$ ]] || die "Cancelled: ${selected[*]} cannot be installed without these upgrades."
+  fi
+  confirmed=$upgrades
 }
 
 install_selected() {
-  [ -n "$additions$unfinished" ] || return 0
+  [ -n "$additions$upgrades$unfinished" ] || return 0
   say "Adding these packages with $manager: $additions$unfinished"
+  confirm_upgrades
   "${manager}_install" "${selected[@]}" || { problem="$manager failed with the error above"; return 1; }
 }
 
-start_services=false refreshed=false required=() optional=() are_optional=false
+start_services=false assume_yes=false confirmed="" refreshed=false required=() optional=() are_optional=false
 for argument in "$@"; do
   case $argument in
     --start-services) start_services=true ;;
+    --yes) assume_yes=true ;;
     --optional) are_optional=true ;;
-    -*) die "unknown option '$argument'; use --start-services or --optional" ;;
+    -*) die "unknown option '$argument'; use --start-services, --yes or --optional" ;;
     *) if $are_optional; then optional+=("$argument"); else required+=("$argument"); fi ;;
   esac
 done
@@ -125,14 +159,15 @@ else
   die "This system has neither apt nor dnf. Install the equivalents of these packages yourself: ${required[*]} ${optional[*]}"
 fi
 
-unfinished=""
+unfinished="" earlier_additions="" earlier_upgrades=""
 if [ -e "$JOURNAL" ]; then
+  earlier_additions=$(sed -n 1p "$JOURNAL") earlier_upgrades=$(sed -n 2p "$JOURNAL")
   for package in $(<"$JOURNAL"); do
     case $(dpkg-query --show --showformat '${db:Status-Status}' "$package" 2>/dev/null) in
       half-* | unpacked | triggers-*) unfinished+=" $package" required+=("$package") ;;
     esac
   done
-  [ -n "$unfinished" ] || rm "$JOURNAL"
+  [ -n "$unfinished" ] || { rm "$JOURNAL"; earlier_additions="" earlier_upgrades=""; }
 fi
 
 # The package lists are refreshed only when they are missing or too old to install from.
@@ -141,6 +176,7 @@ select_packages && install_selected && exit 0
 refreshed=true
 select_packages && install_selected && exit 0
 say "Cannot install ${required[*]:-${optional[*]}}: $problem"
-say "Steersman never removes, upgrades or reconfigures an installed package."
+! $needs_system_upgrade || die "Update the whole system first, and then try again: sudo dnf upgrade"
+say "Steersman never removes a package, and never upgrades a container runtime, Docker, a firewall, the SSH server or the kernel."
 [ "$manager" = apt ] || say "On Rocky Linux and RHEL, busybox comes from EPEL and containerd from Docker's repository (docs/start/requirements.md)."
 die "To review the changes and decide yourself, run: sudo $command ${required[*]:-${optional[*]}}"

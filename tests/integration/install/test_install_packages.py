@@ -40,13 +40,15 @@ class Machine:
             "STEERSMAN_INSTALL_JOURNAL": str(self.journal),
         }
 
-    def run(self, *command: str | Path, check: bool = True) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(command, env=self.environment, capture_output=True, text=True, check=check)
+    def run(
+        self, *command: str | Path, check: bool = True, stdin: int = subprocess.DEVNULL
+    ) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(command, env=self.environment, stdin=stdin, capture_output=True, text=True, check=check)
 
     def offer(self, name: str, version: str = "1", **fields: str) -> Path:
         """Put an empty package into the repository."""
         source = self.root.parent / f"{name}_{version}"
-        (source / "DEBIAN").mkdir(parents=True)
+        (source / "DEBIAN").mkdir(parents=True, exist_ok=True)
         fields |= {"Package": name, "Version": version, "Architecture": "all", "Maintainer": "x", "Description": "x"}
         control = "".join(f"{key}: {value}\n" for key, value in fields.items())
         (source / "DEBIAN" / "control").write_text(control)
@@ -95,14 +97,59 @@ def test_docker_is_not_removed(machine: Machine) -> None:
     assert (result.returncode, machine.packages) == (1, before)
 
 
-def test_a_library_is_not_upgraded(machine: Machine) -> None:
-    machine.has("libnftables1")
-    machine.offer("libnftables1", "2")
-    machine.offer("nftables", "2", Depends="libnftables1 (= 2)")
-    result = machine.install("nftables")
-    assert "apt would upgrade libnftables1" in result.stderr
-    assert "run: sudo apt-get install --no-install-recommends nftables" in result.stderr
-    assert (result.returncode, machine.packages) == (1, {"libnftables1 1 installed"})
+def needs_upgrade(machine: Machine, package: str) -> None:
+    machine.has(package)
+    machine.offer(package, "2")
+    machine.offer("uidmap", Depends=f"{package} (= 2)")
+
+
+@pytest.mark.parametrize("package", ["login", "linux-libc-dev"])
+def test_only_required_upgrades_are_listed_and_made(machine: Machine, package: str) -> None:
+    needs_upgrade(machine, package)
+    machine.has("vim")
+    machine.offer("vim", "2")
+    result = machine.install("uidmap", "vim")
+    assert f"as the new ones require: {package}\n" in result.stderr
+    assert (result.returncode, machine.packages) == (
+        0,
+        {f"{package} 2 installed", "uidmap 1 installed", "vim 1 installed"},
+    )
+
+
+@pytest.mark.parametrize("package", ["containerd.io", "docker-ce", "ufw", "openssh-server", "linux-image-amd64"])
+def test_a_protected_package_is_not_upgraded(machine: Machine, package: str) -> None:
+    needs_upgrade(machine, package)
+    result = machine.install("--yes", "uidmap")
+    assert f"apt would upgrade {package}" in result.stderr
+    assert "run: sudo apt-get install --no-install-recommends uidmap" in result.stderr
+    assert (result.returncode, machine.packages) == (1, {f"{package} 1 installed"})
+
+
+@pytest.mark.parametrize(
+    ("flags", "typed", "upgraded"),
+    [((), b"n\n", False), ((), b"\x04", False), ((), b"\n", True), (("--yes",), b"n\n", True)],
+)
+def test_a_terminal_is_asked_before_an_upgrade(machine: Machine, flags, typed, upgraded) -> None:
+    needs_upgrade(machine, "login")
+    keyboard, terminal = os.openpty()
+    os.write(keyboard, typed)
+    result = machine.run(*debian.INSTALL, *flags, "uidmap", check=False, stdin=terminal)
+    os.close(keyboard)
+    os.close(terminal)
+    expected = (0, {"login 2 installed", "uidmap 1 installed"}) if upgraded else (1, {"login 1 installed"})
+    assert (result.returncode, machine.packages) == expected
+
+
+def test_an_upgrade_keeps_an_edited_configuration_file(machine: Machine) -> None:
+    for version in "12":
+        source = machine.root.parent / f"login_{version}"
+        (source / "DEBIAN").mkdir(parents=True)
+        (source / "DEBIAN/conffiles").write_text("/login.defs\n")
+        (source / "login.defs").write_text(version)
+    needs_upgrade(machine, "login")
+    (machine.root / "login.defs").write_text("edited")
+    assert machine.install("uidmap").returncode == 0
+    assert (machine.root / "login.defs").read_text() == "edited"
 
 
 def test_optional_packages_that_conflict_or_do_not_exist_are_skipped(machine: Machine) -> None:

@@ -23,7 +23,7 @@
   when: not monitoring_grafana_database.stat.exists and not ansible_check_mode
 
 - name: Install Grafana
-  ansible.builtin.script: "{{ role_path }}/../common/files/install-packages.sh --start-services grafana"
+  ansible.builtin.script: "{{ role_path }}/../common/files/install-packages.sh --yes --start-services grafana"
   register: monitoring_grafana_installed
   changed_when: "'Adding these packages' in monitoring_grafana_installed.stdout ~ monitoring_grafana_installed.stderr"
 
