@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import subprocess
+import sys
 import time
 from collections import defaultdict
 from pathlib import Path
@@ -15,8 +16,8 @@ from tests.check.parts import LINT, NAMES, PARTS, ROOT
 EPILOG = f"""\
 The parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python;
 the others make network namespaces and containers, and need root.
-A test that fails is run once more, alone, after the others:
-if it passes then, it is reported as unsteady, and the check does not fail.
+Up to three failed tests with real servers are run once more, alone. If they pass then, they are reported as flaky.
+Lint, unit and sim are never retried, nor is a failure in a fixture's teardown.
 How to write tests that keep this quick: docs/internals/testing.md."""
 
 
@@ -51,7 +52,8 @@ def main() -> None:
             f"{', '.join(machine)}: these tests make network namespaces and containers: run them as root{also}"
         )
     began = time.monotonic()
-    subprocess.run(["scripts/setup", "--dev" if machine else "--python"], check=True)
+    if subprocess.run(["scripts/setup", "--dev" if machine else "--python"], check=False).returncode:
+        sys.exit("check: the set-up failed, so nothing was checked. Fix the error above and run ./check again.")
     print(f"\033[1m==>\033[0m installed after {time.monotonic() - began:.0f} s", flush=True)
     # What was just installed is for the environment's own Python.
     python = ".venv/bin/python"
@@ -98,4 +100,7 @@ def narrowed(wanted: dict[str, list[str]], tests: list[str]) -> dict[str, list[s
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except KeyboardInterrupt:
+        sys.exit("check: interrupted")

@@ -29,13 +29,16 @@ class Outcomes:
     def pytest_xdist_node_collection_finished(self, ids: list[str]) -> None:
         self._write(total=len(ids))
 
-    def pytest_runtest_logstart(self, nodeid: str) -> None:
-        self._write(begun=nodeid)
-
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
             log = "\n".join([str(report.longreprtext), *(f"--- {name}\n{text}" for name, text in report.sections)])
             self._write(failed=_without_group(report.nodeid), when=report.when, log=log)
+        elif report.passed and report.when == "call":
+            self._write(passed=_without_group(report.nodeid))
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            self._write(failed=report.nodeid, when="collect", log=report.longreprtext)
 
     def pytest_runtest_logfinish(self, nodeid: str) -> None:
         self._write(ended=nodeid)

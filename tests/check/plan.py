@@ -9,10 +9,11 @@ from collections import defaultdict
 from pathlib import Path
 
 from tests.check.parts import LINT, PARTS
-from tests.check.runs import MOST_UNSTEADY, Failure, Run, pytest, together
-from tests.patience import GAUGE
+from tests.check.runs import Run, pytest, together
+from tests.patience import GAUGE, RETRY
 
 FOLDER = Path("build") / "check"  # of logs
+MAX_RETRIES = 3  # tests in one check; more failures than these have a common cause
 CHECKED = (
     "sdk/steersman",
     "control",
@@ -65,7 +66,7 @@ def main(words: list[str]) -> int:
         runs = planned({name: wanted[name] for name in stage if name in wanted})
         together(runs, began)
         done += runs
-    return summarize(done, again(done), time.monotonic() - began)
+    return summarize(done, retry(done), time.monotonic() - began)
 
 
 def planned(wanted: dict[str, list[str]]) -> list[Run]:
@@ -78,47 +79,44 @@ def planned(wanted: dict[str, list[str]]) -> list[Run]:
     for run, names in alike.items():
         part, targets = PARTS[names[0]], [target for name in names for target in wanted[name]]
         command = pytest(*targets, *part.options, *part.spread)
-        runs.append(Run(run, command, FOLDER, fenced=part.machine, options=part.options))
+        runs.append(Run(run, command, FOLDER, fenced=part.machine, options=part.options, may_retry=part.machine))
     return runs
 
 
-def again(runs: list[Run]) -> dict[str, Run]:
-    """Run what failed once more, each part's tests alone; answers what came of each test."""
-    failures = [failure for run in runs for failure in run.failures.values()]
-    if not failures or len(failures) > MOST_UNSTEADY:
-        return {}
-    found: dict[str, Run] = {}
-    for run in runs:
-        if run.failures:
-            say(f"once more, alone: {', '.join(run.failures)}")
-            second = Run(f"{run.name}-again", pytest(*run.failures, *run.options), run.folder, fenced=run.fenced)
-            together([second], time.monotonic())
-            found |= dict.fromkeys(run.failures, second)
-    return found
+def retry(runs: list[Run]) -> list[Run]:
+    """Run the failed tests once more, alone, unless the check fails whatever their result."""
+    failed_runs = [run for run in runs if run.failures or run.broken]
+    failures = [failure for run in failed_runs for failure in run.failures.values()]
+    if len(failures) > MAX_RETRIES or any(run.broken or not run.may_retry for run in failed_runs):
+        return []
+    # A teardown examines what all the tests of a fixture left behind, and a crashed worker never got that far.
+    # A retry starts with new fixtures, so it could only hide such a failure.
+    if any(failure.phases - {"setup", "call"} for failure in failures):
+        return []
+    retries = []
+    for run in failed_runs:
+        say(f"once more, alone: {', '.join(run.failures)}")
+        command = pytest(*run.failures, *run.options)
+        retries.append(Run(f"{run.name}-again", command, run.folder, fenced=run.fenced, environment={RETRY: "1"}))
+        together(retries[-1:], time.monotonic())
+    return retries
 
 
-def summarize(runs: list[Run], repeated: dict[str, Run], took_s: float) -> int:
-    """Print the end of it all; answer the exit code."""
-    unsteady: list[Failure] = []
-    failed: list[str] = []
-    for run in runs:
-        if run.broken:
-            failed.append(f"{run.name} (exit {run.code}): see {run.log}")
-        for test, failure in run.failures.items():
-            second = repeated.get(test)
-            if second is None or second.broken or test in second.failures:
-                failed.append(test)
-            else:
-                unsteady.append(failure)
-    for failure in unsteady:
-        say(f"unsteady: {failure.test} failed, and passed when it was run alone. Its failure:")
-        print(failure.log)
+def summarize(runs: list[Run], retries: list[Run], took_s: float) -> int:
+    """Print the result of the check, and return its exit code."""
+    failures = {test: failure for run in runs for test, failure in run.failures.items()}
+    flaky = [test for test in failures if any(test in run.passed and test not in run.failures for run in retries)]
+    failed = [f"{run.name} (exit {run.code}): see {run.log}" for run in (*runs, *retries) if run.broken]
+    failed += [test for test in failures if test not in flaky]
+    for test in flaky:
+        say(f"flaky: {test} failed, and passed when it was run alone. Its failure:")
+        print(failures[test].log)
     say(f"{'failed' if failed else 'passed'} after {took_s:.0f} s")
-    for run in (*runs, *dict.fromkeys(repeated.values())):
+    for run in (*runs, *retries):
         if closing := run.closing():
             print(closing)
-    for failure in unsteady:
-        print(f"unsteady: {failure.test}")
+    for test in flaky:
+        print(f"flaky: {test}")
     for what in failed:
         print(f"failed: {what}")
     return 1 if failed else 0

@@ -17,7 +17,6 @@ from tests.check.outcomes import OUTCOMES
 
 PROGRESS_EVERY_S = 15.0
 FAREWELL_S = 30.0
-MOST_UNSTEADY = 20  # more failures than these have a cause, and are not tried again
 CLOSING = re.compile(r"^=+ .*(passed|failed|error|no tests ran|skipped|deselected).* =+$")
 # A run ends with the check, even when the check is killed.
 ENDS_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
@@ -32,11 +31,10 @@ UNPRIVILEGED = "--bounding-set=-sys_admin,-net_admin,-chown,-mknod"
 
 @dataclass(slots=True)
 class Failure:
-    """A test's first failure."""
+    """A test's first failure, and the phases in which it failed: pytest's collect, setup, call and teardown."""
 
-    run: Run
-    test: str
     log: str
+    phases: set[str] = field(default_factory=set)
 
 
 @dataclass(slots=True, eq=False)
@@ -46,6 +44,7 @@ class Run:
     Attributes:
     fenced: as root, in namespaces of its own.
     options: pytest's, which also a second run of some of its tests needs.
+    may_retry: its tests use real servers, so a busy machine can make one fail.
     """
 
     name: str
@@ -53,10 +52,12 @@ class Run:
     folder: Path
     fenced: bool = False
     options: tuple[str, ...] = ()
+    may_retry: bool = False
+    environment: dict[str, str] = field(default_factory=dict)
     total: int = 0
     ended: int = 0
     code: int | None = None
-    running: dict[str, None] = field(default_factory=dict)
+    passed: set[str] = field(default_factory=set)
     failures: dict[str, Failure] = field(default_factory=dict)
     _process: subprocess.Popen[bytes] | None = None
     _read: int = 0
@@ -89,6 +90,7 @@ class Run:
                 stderr=log,
                 env={
                     **os.environ,
+                    **self.environment,
                     "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
                     "PYTHONDONTWRITEBYTECODE": "",  # what is compiled once starts quickly everywhere
                     "COLUMNS": "150",
@@ -115,13 +117,12 @@ class Run:
         match outcome:
             case {"total": int(total)}:
                 self.total = total
-            case {"begun": str(test)}:
-                self.running[test] = None
-            case {"ended": str(test)}:
-                self.running.pop(test, None)
+            case {"passed": str(test)}:
+                self.passed.add(test)
+            case {"ended": str()}:
                 self.ended += 1
-            case {"failed": str(test), "log": str(log)}:
-                self.failures.setdefault(test, Failure(self, test, log))
+            case {"failed": str(test), "when": str(phase), "log": str(log)}:
+                self.failures.setdefault(test, Failure(log)).phases.add(phase)
 
     def progress(self) -> str:
         """One phrase."""
@@ -139,8 +140,9 @@ class Run:
 
     @property
     def broken(self) -> bool:
-        """Something else than tests failed: pytest itself ended badly, or could not read the tests."""
-        return self.code not in (0, 1) or (self.code == 1 and not self.failures)
+        """Whether something other than a test failed: a linter, or pytest itself, which may have left tests out."""
+        unfinished = self.total > 0 and (self.ended < self.total or not self.closing())
+        return unfinished or self.code != (1 if self.failures else 0)
 
     def stop(self) -> None:
         """End it and all that it started. After Ctrl-C it first gets time to clean up."""
@@ -191,9 +193,6 @@ def report(run: Run) -> None:
     if run.code == 0:
         print(closing or f"{run.name}: passed in {run.took_s:.0f} s", flush=True)
         return
-    at = (
-        max(output.find("\n= ERRORS ="), 0)
-        if run.broken
-        else max(output.find(" FAILURES ="), output.find(" ERRORS ="), 0)
-    )
+    heading = re.search(r"^=+ (ERRORS|FAILURES) =+$", output, re.MULTILINE)
+    at = heading.start() if heading and not run.broken else 0
     print(f"--- {run.name} failed (exit {run.code}, {run.log}):\n{output[at:]}", flush=True)

@@ -39,17 +39,27 @@ class Shared:
         self._kind = ""
         self._lab: Lab | None = None
         self._raised = ExitStack()
+        self._failures: list[Exception] = []
 
     def lab(self, kind: str, raising: Callable[[], AbstractContextManager[Lab]]) -> Lab:
         """The lab of that kind, raised unless it is up."""
         if self._lab is None or kind != self._kind:
-            self.close()
+            self._take_down()
             self._kind, self._lab = kind, self._raised.enter_context(raising())
         return self._lab
 
     def close(self) -> None:
+        """Take the last lab down, and raise what went wrong when any of the labs was taken down."""
+        self._take_down()
+        if self._failures:
+            raise ExceptionGroup("shared labs were not left clean", self._failures)
+
+    def _take_down(self) -> None:
         self._lab = None
-        self._raised.close()
+        try:
+            self._raised.close()
+        except Exception as failure:  # raised now, it would fail the setup of an unrelated test, whose retry passes
+            self._failures.append(failure)
 
 
 def assert_nothing_left(lab: Lab) -> None:

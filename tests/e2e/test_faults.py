@@ -36,8 +36,9 @@ with Client.connect(sys.argv[1]) as client:
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """A lab of its own: nobody else is to find a cluster that was not mended."""
-    with raised("f", 3, 3, tmp_path_factory.mktemp("faults")) as found:
-        yield found
+    with raised("f", 3, 3, tmp_path_factory.mktemp("faults")) as lab:
+        yield lab
+        assert_nothing_left(lab)
 
 
 @pytest.fixture(autouse=True)
@@ -375,7 +376,3 @@ def test_a_node_that_lost_a_volume_does_not_replace_it_with_an_empty_one(lab: La
 def test_a_pod_that_fills_a_nodes_memory_or_disk_is_evicted_alone(lab: Lab) -> None:
     verdict = json.loads(lab.steer("drill", "full-node", "--name", lab.topology.name, "-o", "json"))
     assert [promise["kept"] for promise in verdict["promises"]] == [True] * 8, verdict
-
-
-def test_nothing_was_left_by_all_this(lab: Lab) -> None:
-    assert_nothing_left(lab)

@@ -25,17 +25,16 @@ FRONTENDS = "tier=frontend"
 
 
 @pytest.fixture(scope="module")
-def guestbook(lab: Lab) -> Iterator[dict[str, object]]:
-    """The guestbook as `steer apply` leaves it; yields what the nodes had before it."""
+def guestbook(lab: Lab) -> Iterator[None]:
+    """The guestbook as `steer apply` leaves it. Deleting it must leave nothing, whatever the tests did with it."""
     before = lab.footprint()
     output = lab.steer("apply", "-f", GUESTBOOK)
     assert "deployment.apps/frontend created" in output
     assert "service/store created" in output
     for name in ("store", "frontend"):
         assert "successfully rolled out" in lab.steer("rollout", "status", f"deploy/{name}")
-    yield before
-    lab.run("delete", "pod", "guest", "talker", "visitor", "--ignore-not-found", "--force", "--grace-period=0")
-    lab.run("delete", "-f", GUESTBOOK, "--ignore-not-found")
+    yield
+    assert_delete_leaves_nothing(lab, before)
 
 
 def cluster_ip(lab: Lab, name: str) -> str:
@@ -201,7 +200,7 @@ def test_rolling_update_loses_no_request_and_can_be_undone(lab: Lab, guestbook: 
     lab.client.delete("pods", "visitor", "default", grace=0)
 
 
-def test_delete_leaves_nothing_behind(lab: Lab, guestbook: dict[str, object]) -> None:
+def assert_delete_leaves_nothing(lab: Lab, footprint: dict[str, object]) -> None:
     freed = cluster_ip(lab, "frontend")
     lab.run("delete", "pod", "guest", "talker", "visitor", "--ignore-not-found", "--force", "--grace-period=0")
     lab.steer("delete", "-f", GUESTBOOK)
@@ -219,10 +218,10 @@ def test_delete_leaves_nothing_behind(lab: Lab, guestbook: dict[str, object]) ->
                 what: sorted(set(now[node][what]) - set(before[what]))
                 for what in ("containers", "links", "nft elements", "routes")
             }
-            for node, before in guestbook.items()
+            for node, before in footprint.items()
         }
         assert not any(any(things.values()) for things in left.values()), left
-        return all(now[node]["nft chains"] <= before["nft chains"] for node, before in guestbook.items())
+        return all(now[node]["nft chains"] <= before["nft chains"] for node, before in footprint.items())
 
     eventually(as_before, "containers, links, routes and nft elements are gone", every=0.5)
     lab.apply(

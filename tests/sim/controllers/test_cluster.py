@@ -194,8 +194,12 @@ async def test_a_node_that_is_back_takes_pods_again(world: Any) -> None:
     await three_nodes(world)
     world.nodes.alive.discard("node-2")
     await world.advance(12)
+    assert (await world.client.get(Node, "node-2")).spec.taints
     await bring_back(world, "node-2")
     assert (await world.client.get(Node, "node-2")).spec.taints == ()
+    await world.apply(deployment(replicas=3))
+    await world.fixpoint()
+    assert "node-2" in {pod.spec.node_name for pod in world.ready(app="web")}
 
 
 async def test_pods_of_a_deleted_node_are_replaced(world: Any) -> None:

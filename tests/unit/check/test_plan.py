@@ -8,6 +8,8 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import contextmanager, nullcontext
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -16,7 +18,7 @@ from tests.check import plan
 from tests.check.parts import ROOT
 from tests.patience import PATIENCE_S
 
-Check = Callable[[str], tuple[int, list[str]]]
+Check = Callable[..., tuple[int, list[str]]]
 
 ONCE = """
     mark = Path(__file__).with_name("{0}")
@@ -46,8 +48,12 @@ def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.Captu
     """Check a file of tests in a folder of its own; answers the exit code, and what was printed after the last heading."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    planned = plan.planned
 
-    def check(tests: str) -> tuple[int, list[str]]:
+    def check(tests: str, may_retry: bool = True) -> tuple[int, list[str]]:
+        if may_retry:  # as for the suites that need root
+            monkeypatch.setattr(plan, "planned", lambda parts: [replace(run, may_retry=True) for run in planned(parts)])
         Path("test_sample.py").write_text(tests)
         code = plan.main(["sim=test_sample.py"])
         return code, capfd.readouterr().out.rpartition("==>")[2].splitlines()[1:]
@@ -56,12 +62,12 @@ def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.Captu
 
 
 def test_a_test_that_fails_once_is_reported_and_the_check_passes(checked: Check) -> None:
-    code, (first, second, *unsteady) = checked(TESTS)
+    code, (first, second, *flaky) = checked(TESTS)
     assert code == 0
     assert "1 failed, 1 passed, 1 error" in first
     assert "2 passed" in second
-    assert [line.rpartition("::")[2] for line in unsteady] == ["test_fails_once", "test_with_a_fixture_that_fails_once"]
-    assert all(line.startswith("unsteady: ") for line in unsteady)
+    assert [line.rpartition("::")[2] for line in flaky] == ["test_fails_once", "test_with_a_fixture_that_fails_once"]
+    assert all(line.startswith("flaky: ") for line in flaky)
 
 
 @pytest.mark.parametrize(
@@ -77,6 +83,55 @@ def test_what_fails_twice_fails_the_check(tests: str, message: str, checked: Che
     assert code == 1
     assert lines[-1].startswith("failed: ")
     assert message in lines[-1]
+
+
+def test_deterministic_suites_are_not_retried(checked: Check) -> None:
+    assert checked(TESTS, may_retry=False)[0] == 1
+    runs = plan.planned({name: ["x"] for name in ("lint", "unit", "sim", "integration", "e2e")})
+    assert [run.name for run in runs if run.may_retry] == ["integration", "labs"]
+
+
+LEAK = f"@pytest.fixture\ndef leaks():\n    yield{ONCE.format('leak')}"
+NOT_FORGIVEN = {
+    "a teardown": f"{LEAK}def test_it(leaks): pass",
+    "a teardown after a failure": f"{LEAK}def test_it(leaks):{ONCE.format('it')}",
+    "a skip on retry": f"def test_it():\n    if Path('it').exists(): pytest.skip(){ONCE.format('it')}",
+    "four failures": f"def test_a():{ONCE.format('a')}def test_b():{ONCE.format('b')}",
+    "a crash after a failure": "import os\ndef test_it(): os._exit(1)",
+}
+
+
+@pytest.mark.parametrize("case", NOT_FORGIVEN)
+def test_a_retry_does_not_hide(case: str, checked: Check) -> None:
+    code, lines = checked(TESTS + NOT_FORGIVEN[case])
+    assert code == 1
+    assert " passed" in lines[0] or "sim (exit 1)" in lines[0]
+
+
+def test_a_leak_in_a_shared_lab_fails_the_teardown_and_not_the_next_test() -> None:
+    from tests.e2e.labs import Shared
+
+    @contextmanager
+    def leaking():
+        yield "first"
+        raise AssertionError("a container is left")
+
+    shared = Shared()
+    shared.lab("a", leaking)
+    assert shared.lab("b", lambda: nullcontext("second")) == "second"
+    with pytest.raises(ExceptionGroup) as raised:
+        shared.close()
+    assert raised.group_contains(AssertionError, match="a container is left")
+
+
+def test_a_failed_setup_ends_with_a_message(tmp_path: Path) -> None:
+    shutil.copytree(ROOT / "tests/check", tmp_path / "tests/check")
+    (tmp_path / "scripts").mkdir()
+    (tmp_path / "scripts/setup").symlink_to(shutil.which("false"))
+    command = [sys.executable, "-S", "-m", "tests.check", "lint"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert result.returncode == 1
+    assert result.stderr.startswith("check: the set-up failed")
 
 
 def test_what_must_work_without_root_cannot_mount_even_as_root(checked: Check) -> None:
