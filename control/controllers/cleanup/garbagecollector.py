@@ -8,7 +8,8 @@ Owners are named by `metadata.ownerReferences`, by uid. The three ways to delete
 - orphan: the finalizer `orphan`; dependents lose their reference, then the finalizer is removed.
 
 An owner that no cache shows is read live before it counts as absent: a cache may be behind, and a wrong deletion cannot
-be undone. An owner that was seen absent stays absent, since uids are never used twice. A reference to a kind that is
+be undone. Only an owner whose deletion was seen is remembered as absent, since uids are never used twice. A failed read
+says nothing about the uid, because the reference may have the wrong namespace, kind or name. A reference to a kind that is
 not served counts as present, because nothing can be known of it. The caches of most kinds keep only what can matter
 here: what has owners, finalizers or a deletion timestamp (`informers`); of other objects only the deletion is reported.
 Source of the rules: k8s.io/kubernetes/pkg/controller/garbagecollector.
@@ -253,9 +254,10 @@ class GarbageCollector(Controller[Key, View]):
 
     def _gone(self, one: Informer, old: Any, enqueue: Enqueue) -> None:
         """An object was deleted: look at what it owned, and at owners that waited for it."""
-        self._remember_absent(old.uid)
         cause = one.cache.change_revision
-        for dependent in self._dependents(old.uid):
+        if cause:  # 0 after a relist, which also omits existing objects that the cache no longer needs
+            self._remember_absent(old.uid)
+        for dependent in self._dependents(old):
             enqueue(dependent.key, cause)
         self._enqueue_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)
 
@@ -271,11 +273,13 @@ class GarbageCollector(Controller[Key, View]):
         if len(self._absent) > ABSENT_REMEMBERED:
             self._absent.popitem(last=False)
 
-    def _dependents(self, uid: str, above: Set[str] = frozenset()) -> list[Dependent]:
+    def _dependents(self, owner: KubeObject, above: Set[str] = frozenset()) -> list[Dependent]:
         """What names an object as its owner; `above`: the owners of that one, and theirs."""
-        found = []
+        found, uid = [], owner.uid
         for one in self._informers:
             for obj in one.cache.by_index("owners", uid):
+                if owner.namespace not in ("", obj.namespace):
+                    continue  # a namespaced object owns nothing outside its namespace
                 references = obj.metadata.owner_references
                 ref = next(r for r in references if r.uid == uid)
                 others = any(r.uid != uid and r.uid not in self._absent for r in references)
@@ -311,7 +315,7 @@ class GarbageCollector(Controller[Key, View]):
         if obj is None:
             return None
         if obj.deleting:
-            return View(key, obj, dependents=tuple(self._dependents(obj.uid, self._above(obj))))
+            return View(key, obj, dependents=tuple(self._dependents(obj, self._above(obj))))
         owners = {}
         for ref in obj.metadata.owner_references:
             owners[ref.uid] = await self._owner(ref, obj.namespace)
@@ -321,13 +325,13 @@ class GarbageCollector(Controller[Key, View]):
         return View(key, obj, owners, (), owns)
 
     async def _owner(self, ref: OwnerReference, namespace: str) -> Owner:
+        kind = self._kind(ref)
+        if kind is not None and kind.namespaced and not namespace:
+            return Owner.INVALID
         if ref.uid in self._absent:
             return Owner.ABSENT
-        kind = self._kind(ref)
         if kind is None:
             return Owner.PRESENT
-        if kind.namespaced and not namespace:
-            return Owner.INVALID
         cached = self._cached(ref, namespace)
         if cached is None:
             try:
@@ -335,10 +339,8 @@ class GarbageCollector(Controller[Key, View]):
             except ApiError as error:
                 if error.reason != "NotFound":
                     raise
-                self._remember_absent(ref.uid)
                 return Owner.ABSENT
             if live.uid != ref.uid:
-                self._remember_absent(ref.uid)
                 return Owner.ABSENT
             owner: KubeObject = live
         else:

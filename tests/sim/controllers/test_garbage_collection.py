@@ -1,0 +1,66 @@
+"""An unusual or invalid owner reference never makes the garbage collector delete an object that must be kept."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+
+@pytest.fixture(autouse=True)
+def _metadata_caches_do_not_sleep(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("steersman.cache.GATHER_S", 0)
+
+
+async def create(world: Any, name: str, *owners: Any, kind: str = "ConfigMap", **metadata: Any) -> dict[str, str]:
+    """Create an object, let the controllers act, and return an owner reference to the object."""
+    head = {"apiVersion": "v1", "kind": kind}
+    created = await world.client.create({**head, "metadata": {"name": name, "ownerReferences": owners, **metadata}})
+    await world.fixpoint()
+    return {**head, "name": name, "uid": created["metadata"]["uid"]}
+
+
+async def names(world: Any, resource: str = "configmaps") -> set[str]:
+    listed = await world.client.list(resource, "")
+    return {item["metadata"]["name"] for item in listed if "deletionTimestamp" not in item["metadata"]}
+
+
+async def test_an_owner_of_a_kind_that_is_not_served_counts_as_present(world: Any) -> None:
+    await create(world, "kept", {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "1"})
+    await create(world, "collected", {"apiVersion": "v1", "kind": "Secret", "name": "db", "uid": "2"})
+    assert await names(world) & {"kept", "collected"} == {"kept"}
+
+
+@pytest.mark.parametrize(
+    ("namespace", "mistake"),
+    [("other", {}), ("default", {"name": "missing"}), ("default", {"name": "older"}), ("default", {"kind": "Secret"})],
+)
+async def test_an_invalid_reference_does_not_affect_the_owners_other_dependents(
+    world: Any, namespace: str, mistake: dict[str, str]
+) -> None:
+    """https://github.com/kubernetes/kubernetes/issues/65200"""
+    await create(world, "other", kind="Namespace")
+    owner = await create(world, "owner")
+    await create(world, "older", owner)
+    await create(world, "copy", owner | mistake, namespace=namespace)
+    await create(world, "newer", owner)
+    assert await names(world) & {"older", "copy", "newer"} == {"older", "newer"}
+
+
+@pytest.mark.parametrize("propagation", ["Background", "Foreground"])
+async def test_a_namespaced_owner_cannot_delete_a_cluster_scoped_object(world: Any, propagation: str) -> None:
+    owner = await create(world, "owner")
+    await create(world, "kept", owner | {"blockOwnerDeletion": True}, kind="Namespace")
+    await world.client.delete("configmaps", "owner", propagation=propagation)
+    await world.fixpoint()
+    await create(world, "later", owner, kind="Namespace")
+    assert {"kept", "later"} <= await names(world, "namespaces")
+    assert not (await world.client.list("configmaps", fields="metadata.name=owner")).items
+
+
+async def test_an_owner_that_only_left_the_cache_keeps_its_dependents(world: Any) -> None:
+    """A relist omits an object that has lost its last finalizer since the watch expired."""
+    await create(world, "kept", await create(world, "owner", kind="Secret", finalizers=["example.com/keep"]))
+    world.controllers.caches["Secret"]._replace({}, world.store.revision)
+    await world.fixpoint()
+    assert "kept" in await names(world)
