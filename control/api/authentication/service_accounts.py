@@ -225,21 +225,29 @@ class ServiceAccountTokens:
         namespace, secret = claims[f"{LEGACY_CLAIM}namespace"], claims[f"{LEGACY_CLAIM}secret.name"]
         name, uid = claims[f"{LEGACY_CLAIM}service-account.name"], claims[f"{LEGACY_CLAIM}service-account.uid"]
         await self._exists(f"/core/serviceaccounts/{namespace}/{name}", uid, "service account")
-        held = await self._read(f"/core/secrets/{namespace}/{secret}")
-        if held is None or held.metadata.deletion_timestamp:
-            raise TokenError(f"the token's Secret {namespace}/{secret} no longer exists")
-        if base64.b64decode(held.data.get("token", "")) != token.encode():
-            raise TokenError(f"the Secret {namespace}/{secret} now contains a different token")
+
+        def problem_of(stored: _Object | None) -> str:
+            if stored is None or stored.metadata.deletion_timestamp:
+                return f"the token's Secret {namespace}/{secret} no longer exists"
+            if base64.b64decode(stored.data.get("token", "")) != token.encode():
+                return f"the Secret {namespace}/{secret} now contains a different token"
+            return ""
+
+        await self._require(f"/core/secrets/{namespace}/{secret}", problem_of)
         return service_account(namespace, name, uid, {})
 
     async def _exists(self, key: str, uid: str, what: str) -> None:
-        problem = self._problem(await self._read(key), uid, what, key)
+        await self._require(key, lambda stored: self._problem(stored, uid, what, key))
+
+    async def _require(self, key: str, problem_of: Callable[[_Object | None], str]) -> None:
+        """Raise TokenError if the object still has a problem after this member has caught up."""
+        problem = problem_of(await self._read(key))
         if problem:
             try:
                 await self._barrier()
             except StoreError as error:
                 raise TokenError(f"{problem} on this member, and the leader could not be asked: {error}") from None
-            problem = self._problem(await self._read(key), uid, what, key)
+            problem = problem_of(await self._read(key))
         if problem:
             raise TokenError(problem)
 

@@ -165,6 +165,14 @@ async def test_a_legacy_token_counts_while_its_secret_holds_it(world):
     assert "a different token" in await world.refused(token)
 
 
+async def test_a_member_that_is_behind_reads_a_legacy_tokens_secret_again(world, monkeypatch):
+    token = world.tokens.issue_legacy("shop", "cart", "sa-1", "s")
+    secret = msgspec.json.encode({"metadata": {}, "data": {"token": token.encode()}})
+    missed = Txn((Put("/core/secrets/shop/s", secret),))
+    monkeypatch.setattr(world.store, "barrier", lambda: world.store.commit([missed]))
+    assert (await world.authenticator.token(token))[0].user == "system:serviceaccount:shop:cart"
+
+
 async def test_join_tokens_and_static_tokens_name_their_holders(world):
     joining = (await world.join.create(uses=1)).token
     for _ in range(2):  # authenticating with it does not count as a use
