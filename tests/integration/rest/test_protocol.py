@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import ssl
+from pathlib import Path
 from typing import Any
 
+import aiohttp
 import pytest
+
+from control.ca import files
+from steersman.clock import SystemClock
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryList,application/json"
 PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
@@ -213,12 +217,15 @@ async def test_requests_share_a_connection_and_half_a_request_hurts_nobody(rest:
     del reader
 
 
-async def test_strangers_certificates_are_refused(cluster: Any, rest: Any) -> None:
-    trusting = ssl.create_default_context(cafile=str(cluster.folder / "ca" / "ca.crt"))
-    assert trusting.verify_mode is ssl.CERT_REQUIRED
-    _, writer = await asyncio.open_connection("127.0.0.1", rest.port, ssl=trusting)
-    assert writer.get_extra_info("ssl_object").selected_alpn_protocol() in (None, "http/1.1")
-    writer.transport.abort()
+async def test_strangers_certificates_are_refused(cluster: Any, rest: Any, tmp_path: Path) -> None:
+    files.create_ca(tmp_path / "ca", SystemClock())
+    files.create_user(tmp_path, tmp_path / "ca", "admin", ["system:masters"], SystemClock())
+    tls = cluster.tls(user="")
+    tls.load_cert_chain(tmp_path / "admin.crt", tmp_path / "admin.key")
+    with pytest.raises(aiohttp.ClientConnectionError):
+        await rest.session.get(f"{rest.base}/api", ssl=tls)
+    async with rest.session.get(f"{rest.base}/api", ssl=cluster.tls()) as response:
+        assert response.status == 200
 
 
 async def test_answers_tell_whose_share_of_the_api_they_used(cluster: Any, rest: Any) -> None:

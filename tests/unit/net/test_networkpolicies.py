@@ -91,6 +91,17 @@ def test_a_policy_that_goes_leaves_nothing():
     assert (table.chains, table.sets, table.elements) == ({}, {}, {})
 
 
+def test_pods_gain_and_lose_access_with_the_labels_of_their_namespace():
+    trusted = {"trusted": "yes"}
+    policy = make_policy(ingress=[{"from": [{"namespaceSelector": {"matchLabels": trusted}}]}])
+    first = view([policy], [make_pod("web")], [make_peer("client", "10.244.2.1")])
+    policies, table = NetworkPolicies(), RuleTable()
+    for labels in (trusted, {}, trusted):
+        namespace = Namespace.from_dict({"metadata": {"name": "default", "labels": labels}})
+        table.apply(policies.update(replace(first, namespaces={"default": namespace})))
+        assert any(address == "10.244.2.1" for _, address in table.elements) == (labels == trusted)
+
+
 def flow(client, endpoint, service="10.96.0.7"):
     return Entry((TCP, service, 80), (TCP, endpoint, 8080), b"", (TCP, client, 40000))
 

@@ -109,6 +109,7 @@ def test_a_node_writes_what_is_its_own(request_: Request) -> None:
         (write_of("ServiceAccount", CREATE, token(uid=""), None, "token"), "without a uid"),
         (write_of("ServiceAccount", CREATE, token(uid="old"), None, "token"), "does not match the UID in record"),
         (write_of("ServiceAccount", CREATE, token(name="gone"), None, "token"), "not found"),
+        (write_of("ServiceAccount", CREATE, token(), None, "token", user="system:node:n2"), "on a different node"),
     ],
 )  # fmt: skip
 def test_a_node_writes_nothing_else(request_: Request, why: str) -> None:

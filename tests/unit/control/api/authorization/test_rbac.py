@@ -75,14 +75,16 @@ async def test_every_change_of_roles_is_in_force_at_the_next_decision(people, ap
 
 
 async def test_more_changes_than_a_watch_holds_lose_none(people, api):
-    ann = people.caller("ann")
-    assert not may(api, ann)
+    ann, developer = people.caller("ann"), people.caller("bob", "dev")
     await people.role("read", "list", "pods")
+    await people.bind("removed", "ClusterRole/read", GROUP_SUBJECT)
+    assert (may(api, ann), may(api, developer)) == (False, True)
     key = "/rbac.authorization.k8s.io/clusterroles/read"
     kv = await api.store.get(key)
     await api.store.commit([Txn((Put(key, kv.value),))] * (BUFFER_EVENTS + 1))
     await people.bind("read", "ClusterRole/read", USER)
-    assert may(api, ann)
+    await api.client.delete("clusterrolebindings", "removed")
+    assert (may(api, ann), may(api, developer)) == (True, False)
 
 
 async def test_handlers_ask(people, api):
@@ -161,6 +163,15 @@ async def test_a_binding_may_give_what_its_writer_holds(people):
             "RoleBinding", "c", "default", by=ann, roleRef={"kind": "Role", "name": "absent"}, subjects=[USER]
         )
     assert missing.value.reason == "NotFound"
+
+
+async def test_changing_finalizers_is_exempt_only_if_nothing_else_changes(people):
+    ann = await _limited(people)
+    await people.role("secrets", "get", "secrets", "default")
+    finalizer = {"metadata": {"finalizers": ["example.com/keep"]}}
+    with pytest.raises(ApiError, match="permissions not currently held"):
+        await ann.patch("roles", "secrets", finalizer | {"rules": rules("*", "secrets")}, "default", format="merge")
+    await ann.patch("roles", "secrets", finalizer, "default", format="merge")
 
 
 async def test_the_verbs_escalate_and_bind_allow_more(people):

@@ -4,11 +4,20 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from control.controllers.framework.intents import Create, Patch, RecordEvent, UpdateStatus
-from control.controllers.storage.persistentvolumes import CLAIM_FINALIZER, COMPLETED, OLD_CLASS, View, reconcile, unfit
+from control.controllers.storage.persistentvolumes import (
+    CLAIM_FINALIZER,
+    COMPLETED,
+    OLD_CLASS,
+    PersistentVolumeController,
+    View,
+    reconcile,
+    unfit,
+)
 from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
@@ -211,3 +220,12 @@ def test_what_is_in_use_is_held_until_it_is_not(now: Any) -> None:
     (patch,) = reconcile(View(None, held, of_claim=False), now).intents
     assert isinstance(patch, Patch)
     assert patch.patch == {"metadata": {"finalizers": []}}
+
+
+@pytest.mark.parametrize("cached_claim", [None, claim(meta={"uid": "uid-deleted"})], ids=["missing", "outdated"])
+async def test_a_stale_cache_of_claims_does_not_release_a_volume(now: Any, cached_claim: Any) -> None:
+    cached = {PersistentVolume: volume(phase="Bound", claimRef=HELD), PersistentVolumeClaim: cached_claim}
+    context = Mock(cache=lambda kind: Mock(get=lambda *_: cached.get(kind)))
+    context.client.get = AsyncMock(return_value=claim(volumeName="v"))
+    view = await PersistentVolumeController(context).observe(("", "v"), None)
+    assert not reconcile(view, now).intents

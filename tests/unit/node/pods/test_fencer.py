@@ -1,0 +1,28 @@
+"""The lease outlives the agent, because the control plane's countdown does not restart with the agent."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from unittest.mock import Mock
+
+from node.controlplane.fencing import Terms
+from node.controlplane.session import Lease
+from node.pods.checkpoint import Checkpoint
+from node.pods.fencer import Fencer
+from steersman.clock import ManualClock
+
+
+def test_a_restart_of_the_agent_does_not_extend_the_lease(tmp_path: Path) -> None:
+    clock, workers = ManualClock(), Mock()
+
+    def start_agent(lease_s: float) -> Fencer:
+        return Fencer(Lease(lease_s, clock.monotonic()), workers, Checkpoint(tmp_path), "boot", clock, asyncio.sleep)
+
+    last_heartbeat = clock.monotonic()
+    start_agent(lease_s=10).save_lease()
+    clock.advance(60)
+    restarted = start_agent(lease_s=0)
+    restarted.restore_lease()
+    restarted.fence_due_pods()
+    workers.fence.assert_called_once_with(Terms(last_heartbeat, lease_s=10))
