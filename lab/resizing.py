@@ -102,6 +102,8 @@ async def check_no_volumes(node: str, client: AsyncClient, progress: Progress) -
     listing = await list_volumes(client, node)
     if refusal := removal.refusal(node, listing, "--delete-volumes"):
         raise LabError(refusal)
+    for warning in removal.trash_warnings(listing):
+        progress(f"warning: {warning}")
     if node in listing.unsearched:
         progress(f"warning: {node} was not searched for orphaned volumes: {listing.unsearched[node]}")
 

@@ -126,6 +126,7 @@ class Agent:
             "object cache": parts.object_files.run,
             "local volumes": parts.local_volumes.run,
             "volume health": parts.volume_monitor.run,
+            "volume trash": parts.trash.run,
             "volume cloning": parts.local_volumes.copy,
             "volume usage": parts.claim_usage.run,
             "plug-in watcher": parts.plugin_watcher.run,

@@ -57,6 +57,7 @@ from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import volumes_on_disk
 from node.volumes.provisioned import ProvisionedVolumes
 from node.volumes.transfer.streams import VolumeStreams
+from node.volumes.trash import Trash
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 
@@ -213,7 +214,7 @@ class Parts:
         )
 
     def _build_reclaiming(self) -> None:
-        """The parts that free resources: cleanup of leftovers, image garbage collection and eviction."""
+        """The parts that free resources: cleanup of leftovers, image garbage collection, the trash and eviction."""
         config = self.config
         signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
         self.housekeeping = Housekeeping(self.pod_host, self.workers, self.data_plane.network)
@@ -225,6 +226,17 @@ class Parts:
             events=self.events,
             clock=self.clock,
         )
+        self.trash = Trash(
+            self.assignments.objects["TrashedVolume"],
+            self.assignments.volumes,
+            self.volumes.made,
+            signals.disk_thresholds,
+            self.control.send,
+            self.events,
+            in_thread,
+            self.clock,
+            self.sleep,
+        )
         self.evictions = EvictionManager(
             config.pressure,
             self.pod_host,
@@ -233,6 +245,7 @@ class Parts:
             PodUsage(self.pod_host, self.host_stats, signals),
             self.images.remove_unused,
             self.status_changed,
+            self.trash.can_free,
         )
 
     def _build_shutdown(self) -> None:

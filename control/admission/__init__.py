@@ -33,6 +33,7 @@ from control.admission import (
     serviceaccount,
     storageclass,
     tracecollectors,
+    trashperiod,
 )
 from control.admission.chain import (
     CONNECT,
@@ -74,6 +75,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     ingressannotations.validate,
     tracecollectors.validate,
     proxysettings.validate,
+    trashperiod.validate,
 )
 
 
@@ -98,6 +100,9 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     externalips.validate: frozenset((("services", ""),)),
     tracecollectors.validate: frozenset((("services", ""),)),
     proxysettings.validate: frozenset((("namespaces", ""), ("configmaps", ""))),
+    trashperiod.validate: frozenset(
+        (_CLAIMS, ("namespaces", ""), ("persistentvolumes", ""), ("storageclasses", "storage.k8s.io"))
+    ),
     podsecurity.admit: frozenset(
         (_PODS, ("namespaces", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
     ),

@@ -15,6 +15,7 @@ from control.identity import Caller
 from control.registry import REGISTRY, Context, Document, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
+from control.registry.kinds.trashedvolumes import TRASHED_VOLUMES
 from control.store.barrier import Barrier
 from control.store.index import Index
 from control.store.interface import Cause, KeyValue, Store
@@ -147,11 +148,11 @@ class ApiContext:
         """Authorize a request, and return what was authorized.
 
         Raises ApiError Forbidden when the caller may not. A list or a watch says what it selects: agents may read
-        their pods.
+        their pods, and users the trash of their namespace.
         """
         scope = namespace if resource.namespaced else name if resource is NAMESPACES else ""
         access = Access(verb, resource.group, resource.plural, scope, name, subresource)
-        if selection is not None and selection.fields and caller.node:
+        if selection is not None and selection.fields and (caller.node or resource is TRASHED_VOLUMES):
             access = access._replace(fields=tuple(sorted(selection.fields.equalities().items())))
         require(self.authorizer, caller, access)
         return access

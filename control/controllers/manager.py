@@ -70,6 +70,7 @@ CONTROLLERS: Final = (
     "auth.serviceaccounts:ServiceAccountController",
     "auth.serviceaccounttokens:ServiceAccountTokenController",
     "workloads.statefulset:StatefulSetController",
+    "storage.trash:TrashController",
     "cleanup.ttlafterfinished:TTLAfterFinishedController",
     "storage.volumeattributesclasses:VolumeAttributesClassController",
 )

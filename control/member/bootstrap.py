@@ -33,7 +33,7 @@ from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import DEFAULT_CLASS, is_default
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
-from steersman._shared import nodebalancer
+from steersman._shared import nodebalancer, trash
 from steersman._shared.localvolumes import PROVISIONER
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -162,11 +162,12 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
     logged.
 
     `balance_on_nodes` takes effect only in a new cluster, so that an upgrade exposes no Service that was pending.
+    The trash for volumes is likewise turned on only in a new cluster.
     """
     client = client.acting_as(ACTOR)
     wanted = objects(service_cidr, dns_ip)
-    if balance_on_nodes:
-        wanted[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = {nodebalancer.ENABLED: "true"}
+    settings = {trash.PERIOD: trash.DEFAULT_PERIOD} | ({nodebalancer.ENABLED: "true"} if balance_on_nodes else {})
+    wanted[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings
     # Namespaces first, by themselves: what is in them needs them there.
     # a cluster that has chosen another keeps it
     default = not any(map(is_default, await client.list("storageclasses")))

@@ -80,6 +80,7 @@ from control.registry.kinds import (
     statefulsets,
     storage,
     storagemigration,
+    trashedvolumes,
 )
 from control.registry.kinds.pods.lifecycle import bind
 from control.registry.merge import JSON, MERGE, STRATEGIC, apply_patch, three_way_apply
@@ -123,6 +124,7 @@ REGISTRY = Registry(
         *storage.RESOURCES,
         *csi.RESOURCES,
         *storagemigration.RESOURCES,
+        *trashedvolumes.RESOURCES,
         *definitions.RESOURCES,
         *admissionregistration.RESOURCES,
         *admissionpolicies.RESOURCES,

@@ -207,6 +207,8 @@ class Coordinator:
                 self._take_samples(node, message.samples)
             case "local_volume":
                 self._writer.local_volumes.submit(node, message.local_volume)
+            case "trash_erasure":
+                self._writer.local_volumes.submit_erasure(node, message.trash_erasure)
             case "status":
                 self._writer.submit(
                     node, message.status, lambda ack: endpoint.send(node_pb2.GatewayMessage(status_ack=ack))

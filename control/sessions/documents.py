@@ -18,6 +18,7 @@ from steersman._shared.containeroptions import HEALTHY
 from steersman._shared.labels import ZONE_LABEL
 from steersman._shared.localvolumes import node_of
 from steersman._shared.networkpolicies import NOBODY, ParsedNetworkPolicy, read
+from steersman._shared.trash import TrashedVolume
 from steersman.references import claim_names, config_map_names, secret_names
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.core import NodeAddress
@@ -147,6 +148,23 @@ class VolumeAttachmentDocument(Document, frozen=True):
         raw = data.encode() if isinstance(data, str) else bytes(data)
         found = _attachment.decode(raw)
         return cls(metadata=found.metadata, raw=raw, essence=hash(raw), node_name=found.spec.node_name)
+
+
+class TrashedVolumeDocument(Document, frozen=True):
+    """A TrashedVolume and the node that will erase it."""
+
+    API_VERSION: ClassVar[str] = TrashedVolume.API_VERSION
+    KIND: ClassVar[str] = TrashedVolume.KIND
+    PLURAL: ClassVar[str] = TrashedVolume.PLURAL
+    NAMESPACED: ClassVar[bool] = False
+
+    node_name: str = ""
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        trashed = TrashedVolume.decode(raw)
+        return cls(metadata=trashed.metadata, raw=raw, essence=hash(raw), node_name=trashed.spec.node)
 
 
 class ClaimDocument(Document, frozen=True):

@@ -10,7 +10,7 @@ sent. A slow node therefore receives only the latest state, never a backlog, and
 Other kinds are routed as follows:
 - A claim goes to the nodes whose pods use it, with its PersistentVolume and the Secrets for the volume's driver.
 - A local PersistentVolume also goes to the node that hosts it, which removes the directory when the volume is deleted.
-- A VolumeAttachment goes to its node.
+- A VolumeAttachment or TrashedVolume goes to its node.
 - A NetworkPolicy goes to the nodes of the pods that it selects, with data about its peers (see `networkpolicies`).
 
 ConfigMaps and Secrets are not cached, because a cluster can have many that no pod uses. The feeds watch only their
@@ -43,6 +43,7 @@ from control.sessions.documents import (
     RuntimeClassDocument,
     SecretDocument,
     ServiceDocument,
+    TrashedVolumeDocument,
     VolumeAttachmentDocument,
     VolumeDocument,
 )
@@ -80,10 +81,12 @@ KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
     NetworkPolicyDocument,
     PodPeerDocument,
     VolumeDocument,
+    TrashedVolumeDocument,
     ClaimDocument,
     PodDocument,
 )
 RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
+OF_ONE_NODE: Final = (VolumeAttachmentDocument.KIND, TrashedVolumeDocument.KIND)
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
 NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # such a node serves no Ingress or Gateway
 NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
@@ -143,6 +146,9 @@ class Feeds:
             "PersistentVolumeClaim": self.claims,
             "PersistentVolume": self.volumes,
             "VolumeAttachment": self.attachments,
+            "TrashedVolume": GuardedCache(
+                client, TrashedVolumeDocument, indexes={"node": lambda trashed: (trashed.node_name,)}
+            ),
         }
         for kind in KINDS:
             if kind.KIND not in self._caches and kind.KIND not in (*NAMED, *PUBLISHED, PodPeerDocument.KIND):
@@ -226,7 +232,8 @@ class Feeds:
         for pod in self.pods.by_index("node", node):
             feed.mark(self._with_references(pod))
         feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("node", node))
-        feed.mark(("VolumeAttachment", attachment.name) for attachment in self.attachments.by_index("node", node))
+        for kind in OF_ONE_NODE:
+            feed.mark((kind, document.name) for document in self._caches[kind].by_index("node", node))
         feed.mark(self.for_proxies)
         feed.mark(self._policies.marks(node))
         return feed
@@ -308,9 +315,9 @@ class Feeds:
             return volume is not None and (
                 volume.node_name == node or self.needed("PersistentVolumeClaim", volume.claim, node)
             )
-        if kind == "VolumeAttachment":
-            attachment = self.attachments.get("", key)
-            return attachment is not None and attachment.node_name == node
+        if kind in OF_ONE_NODE:
+            document = self._caches[kind].get("", key)
+            return document is not None and document.node_name == node
         if any(key in REFERENCES[kind](pod) for pod in self.pods.by_index("node", node)):
             return True
         return kind == "Secret" and any(
@@ -324,8 +331,8 @@ class Feeds:
             return self._claim_changed
         if kind == "PersistentVolume":
             return self._volume_changed
-        if kind == "VolumeAttachment":
-            return self._attachment_changed
+        if kind in OF_ONE_NODE:
+            return self._mark_for_own_node
 
         def shared(old: Document | None, new: Document | None) -> None:
             if old is not None and new is not None and old.essence == new.essence:
@@ -413,10 +420,9 @@ class Feeds:
         """Return the nodes whose pods use the volume's claim."""
         return {pod.node_name for pod in self.pods.by_index("PersistentVolumeClaim", volume.claim)}
 
-    def _attachment_changed(self, old: VolumeAttachmentDocument | None, new: VolumeAttachmentDocument | None) -> None:
-        attachment = new or old
-        assert attachment is not None
-        self._mark({attachment.node_name}, [("VolumeAttachment", attachment.name)])
+    def _mark_for_own_node(self, *versions: VolumeAttachmentDocument | TrashedVolumeDocument | None) -> None:
+        for document in filter(None, versions):
+            self._mark({document.node_name}, [(document.KIND, document.name)])
 
     def _mark(self, nodes: Iterable[str], marks: list[Mark]) -> None:
         for node in nodes:

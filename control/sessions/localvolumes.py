@@ -1,4 +1,4 @@
-"""Writes what agents report about their local volumes into annotations of the PersistentVolumes.
+"""Writes what agents report about their local volumes to the PersistentVolumes and TrashedVolumes.
 
 An agent repeats a report until the volume shows it, so a write that fails is dropped. A report counts only for the
 revision that the agent saw: it never overwrites an administrator's newer decision, such as accepting a loss.
@@ -11,6 +11,7 @@ import logging
 
 from control.sessions.feed import Feeds
 from steersman._shared import localvolumes as local
+from steersman._shared.trash import TrashedVolume
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.quantity import parse
@@ -38,7 +39,7 @@ class LocalVolumeReports:
     def __init__(self, client: AsyncClient, feeds: Feeds) -> None:
         self._client = client
         self._feeds = feeds
-        self._waiting: dict[str, node_pb2.LocalVolume] = {}
+        self._waiting: dict[str, node_pb2.LocalVolume | node_pb2.TrashErasure] = {}
         self._ready = asyncio.Event()
 
     def submit(self, node: str, report: node_pb2.LocalVolume) -> None:
@@ -48,6 +49,22 @@ class LocalVolumeReports:
             self._waiting[report.name] = report
             self._ready.set()
 
+    def submit_erasure(self, node: str, report: node_pb2.TrashErasure) -> None:
+        """Take in a report about one of the node's own trashed volumes."""
+        if self._feeds.needed(TrashedVolume.KIND, report.name, node):
+            self._waiting[report.name] = report
+            self._ready.set()
+
+    async def _write(self, report: node_pb2.LocalVolume | node_pb2.TrashErasure) -> None:
+        seen = {"resourceVersion": str(report.revision)}
+        if isinstance(report, node_pb2.LocalVolume):
+            metadata = {**seen, "annotations": annotations_of(report)}
+            await self._client.patch("persistentvolumes", report.name, {"metadata": metadata})
+        elif report.erased:
+            await self._client.patch(TrashedVolume, report.name, {"metadata": {**seen, "finalizers": None}})
+        else:
+            await self._client.delete(TrashedVolume, report.name, revision=report.revision)
+
     async def run(self) -> None:
         """Write until cancelled."""
         while True:
@@ -56,8 +73,7 @@ class LocalVolumeReports:
             reports, self._waiting = self._waiting, {}
             for name, report in reports.items():
                 try:
-                    metadata = {"resourceVersion": str(report.revision), "annotations": annotations_of(report)}
-                    await self._client.patch("persistentvolumes", name, {"metadata": metadata})
+                    await self._write(report)
                 except (ApiError, ValueError) as error:
                     overtaken = isinstance(error, ApiError) and error.reason in ("Conflict", "NotFound")
                     log.log(

@@ -2,6 +2,7 @@
 
 Memory is reclaimed first. For containerd's disk, unused images are removed before any pod is evicted. After an
 eviction, the manager waits for the pod's cleanup and measures again, so that it evicts no more pods than necessary.
+A disk is not under pressure while its trashed volumes can still be erased (`node.volumes.trash`).
 """
 
 from __future__ import annotations
@@ -59,6 +60,7 @@ class EvictionManager:
         usage: PodUsage,
         remove_images: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
+        trash_can_free: Callable[[int], bool] = lambda _device: False,
     ) -> None:
         self._settings = settings
         self._host = host
@@ -67,6 +69,7 @@ class EvictionManager:
         self._usage = usage
         self._remove_images = remove_images
         self._on_change = on_change
+        self._trash_can_free = trash_can_free
         self._shortages: dict[Key, Shortage] = {}
         self._last_pressure: dict[str, float] = {}  # by condition
         self._retry_at: dict[Key, float] = {}
@@ -100,6 +103,8 @@ class EvictionManager:
                 target = threshold + settings.minimum_reclaim.get(reading.signal, Threshold()).of(reading.capacity)
                 before = self._shortages.get(key)
                 if reading.available < (target if before else threshold):
+                    if reading.device is not None and self._trash_can_free(reading.device):
+                        continue
                     shortages[key] = Shortage(reading, threshold, target, hard, before.since if before else now)
                     self._last_pressure[CONDITIONS[shortages[key].resource]] = now
         self._shortages = shortages

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from node.metrics.cgroups import number
 from node.metrics.host import Host, filesystem
-from node.pressure.settings import MEMORY, PressureSettings, Threshold
+from node.pressure.settings import INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 from node.runtime.oci.cgroups import ROOT, memory_limit_file
 
 log = logging.getLogger(__name__)
@@ -66,8 +66,21 @@ class Signals:
 
     def read(self) -> list[Reading]:
         """All signals. One that cannot be measured is left out, so that it evicts nothing."""
+        return [*self._memory(), *self._disks(), *self._pids()]
+
+    def disk_thresholds(self, device: int) -> tuple[int, int]:
+        """The free bytes and inodes below which a file system is under pressure; 0 if it is not monitored."""
+        highest = {STORAGE: 0, INODES: 0}
+        for reading in self._disks():
+            for thresholds in (self._settings.hard, self._settings.soft):
+                if reading.device == device and reading.signal in thresholds:
+                    resource = SIGNALS[reading.signal]
+                    highest[resource] = max(highest[resource], thresholds[reading.signal].of(reading.capacity))
+        return highest[STORAGE], highest[INODES]
+
+    def _disks(self) -> list[Reading]:
         disks = (("nodefs", self._data_dir), ("imagefs", self.image_dir), ("nodefs", self._data_dir / "volumes"))
-        return [*self._memory(), *(reading for name, path in disks for reading in _disk(name, path)), *self._pids()]
+        return [reading for name, path in disks for reading in _disk(name, path)]
 
     def _limit_file(self, cgroup: str) -> Path:
         return memory_limit_file(cgroup, self._host.version, self._root)

@@ -20,6 +20,7 @@ from typing import Any
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
+from steersman._shared.trash import TrashedVolume
 from steersman.references import claim_names, config_map_names, secret_names
 from steersman.types import ConfigMap, EndpointSlice, KubeObject, Namespace, Node, Pod, Secret, Service
 from steersman.types.networking import NetworkPolicy, PodPeer
@@ -41,6 +42,7 @@ KINDS: dict[str, type[KubeObject]] = {
         Secret,
         PersistentVolumeClaim,
         PersistentVolume,
+        TrashedVolume,
         CSIDriver,
         VolumeAttachment,
         Node,
@@ -83,6 +85,8 @@ class Difference:
                 self.claims.add(key)
             case "PersistentVolume" | "CSIDriver" | "VolumeAttachment":
                 self.volumes = True
+            case "TrashedVolume":
+                pass  # the trash polls
             case "ProxyHost" | "ProxyPorts":
                 self.proxy = True
             case _:

@@ -124,7 +124,7 @@ def holds(image: Path, place: Path, size: int) -> bool:
 
 def reserve(image: Path, *, required: bool) -> None:
     """Allocate all blocks of an image. Unless that is `required`, only if the disk has plenty of room. Raises OSError."""
-    disk, missing_bytes = shutil.disk_usage(image), _unallocated(image)
+    disk, missing_bytes = shutil.disk_usage(image), unallocated(image)
     if not missing_bytes or (not required and disk.free - missing_bytes < RESERVE_LEAVES * disk.total):
         return
     if missing_bytes > disk.free:  # a failed attempt would keep what it got, and fill the disk
@@ -136,7 +136,8 @@ def reserve(image: Path, *, required: bool) -> None:
     run("fallocate", "--length", str(image.stat().st_size), str(image))
 
 
-def _unallocated(image: Path) -> int:
+def unallocated(image: Path) -> int:
+    """How many bytes of an image have no disk space yet. Raises OSError."""
     status = image.stat()
     return max(0, status.st_size - status.st_blocks * 512)
 
@@ -144,7 +145,7 @@ def _unallocated(image: Path) -> int:
 def lacks_room(image: Path) -> bool:
     """Whether writes to an image may fail because the disk below it is full. Raises OSError."""
     disk = os.statvfs(image)
-    return disk.f_bfree * disk.f_frsize < min(MINIMUM_ROOM, _unallocated(image))
+    return disk.f_bfree * disk.f_frsize < min(MINIMUM_ROOM, unallocated(image))
 
 
 def has_failed(image: Path) -> bool:

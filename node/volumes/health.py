@@ -20,6 +20,7 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, inventory, provisioned, shared
 from steersman._shared import localvolumes as local
+from steersman._shared.trash import RESTORED_FROM
 from steersman.v1 import node_pb2
 
 log = logging.getLogger(__name__)
@@ -57,7 +58,7 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
             )
         if not provisioned.has_data(volume, notes):
             return None
-        if not shared.is_shared(volume):
+        if not shared.is_shared(volume) or RESTORED_FROM in volume.metadata.annotations:
             inventory.describe(volume, notes)
         requested = str(volume.spec["capacity"]["storage"])
         if not image.exists():

@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned
+from node.volumes import diskimage, provisioned, shared
 from steersman import quantity
 from steersman._shared.files import write_atomically
 from steersman._shared.localvolumes import DEFAULT_PARENT
@@ -40,21 +40,14 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
         "accessModes": volume.spec.get("accessModes", ["ReadWriteOnce"]),
     }
     try:
-        if _description(path) != description:
+        if provisioned.read_description(path) != description:
             write_atomically(provisioned.description_of(path), msgspec.json.encode(description))
-        if str(path.parent) not in _known_parents(notes):
+        if not shared.is_shared(volume) and str(path.parent) not in _known_parents(notes):
             notes.mkdir(parents=True, exist_ok=True)
             with (notes / PARENTS).open("a", encoding="utf-8") as parents:
                 parents.write(f"{path.parent}\n")
     except OSError as error:
         log.debug("cannot write the metadata of volume %s, will retry: %s", volume.name, error)
-
-
-def _description(path: Path) -> dict[str, Any]:
-    try:
-        return msgspec.json.decode(provisioned.description_of(path).read_bytes(), type=dict[str, Any])
-    except (FileNotFoundError, msgspec.DecodeError):
-        return {}
 
 
 def _known_parents(notes: Path) -> list[str]:
@@ -78,7 +71,7 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str]) -> list[dict[str,
     volumes = []
     for path in sorted(paths):
         with suppress(FileNotFoundError):  # it is being deleted
-            volumes.append({**(_description(path) or _inferred(path)), "path": str(path)})
+            volumes.append({**(provisioned.read_description(path) or _inferred(path)), "path": str(path)})
     return volumes
 
 

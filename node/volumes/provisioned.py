@@ -8,8 +8,9 @@ in an image. Where that is not possible either, and for directories that were ma
 watched (`VolumeUsage.enforced`).
 
 A volume begins with the first pod that uses it, a copy of another one (`copies`) as soon as the node learns of it, and ends
-when the control plane says that it goes. Nothing else deletes one: not a pod's end, not the agent's, and not that the
-control plane no longer sends the volume. That a volume has data is recorded twice: in the agent's notes, and in an annotation
+when the control plane says that it goes, at once or after its time in the `trash`. Nothing else deletes one:
+not a pod's end, not the agent's, and not that the control plane no longer sends the volume.
+That a volume has data is recorded twice: in the agent's notes, and in an annotation
 of the PersistentVolume, which outlives this host (`health`). If either exists and the data does not, no pod may start over
 with an empty volume until an administrator accepts the loss.
 """
@@ -24,7 +25,9 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
+
+import msgspec
 
 from node.host import mounts as kernel
 from node.host.isolation import InThread, Sleep
@@ -35,7 +38,7 @@ from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
-from steersman._shared.files import write_atomically
+from steersman._shared.files import sync_directory, write_atomically
 from steersman._shared.localvolumes import (
     ADOPTED,
     COPY_OF,
@@ -53,16 +56,17 @@ from steersman._shared.localvolumes import (
     moving_message,
     name_on_node,
 )
+from steersman._shared.trash import RESTORED_FROM
 
 log = logging.getLogger(__name__)
 
 RETRY_S: Final = 10.0  # after a directory could not be deleted
 RESERVED_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
 # By directory name: several of its pods may begin at once.
-_volume_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
+_volume_locks: defaultdict[str, threading.RLock] = defaultdict(threading.RLock)
 
 
-def volume_lock(volume: PersistentVolume) -> threading.Lock:
+def volume_lock(volume: PersistentVolume) -> threading.RLock:
     """The lock that is held while a volume's files are changed or examined."""
     return _volume_locks[path_of(volume).name]
 
@@ -70,6 +74,14 @@ def volume_lock(volume: PersistentVolume) -> threading.Lock:
 def description_of(path: Path) -> Path:
     """The file that says whose data the volume at a path holds (`inventory`)."""
     return path.with_name(f".{path.name}.json")
+
+
+def read_description(path: Path) -> dict[str, Any]:
+    """The contents of that file; empty if there is none. Raises OSError."""
+    try:
+        return msgspec.json.decode(description_of(path).read_bytes(), type=dict[str, Any])
+    except (FileNotFoundError, msgspec.DecodeError):
+        return {}
 
 
 def path_of(volume: PersistentVolume) -> Path:
@@ -137,6 +149,8 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
             make_directory(path.parent, Path(path.anchor))
             _make_device(volume) if is_block(volume) else _make_directory(volume)
         record_layout(volume, notes)
+        if volume.metadata.annotations.keys() & {RESTORED_FROM, ADOPTED}:
+            _drop_old_description(volume)
         if is_block(volume):
             path = diskimage.attach(image)
         elif image.exists():
@@ -147,6 +161,14 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
         elif image.exists():
             reserve(volume)
         return path
+
+
+def _drop_old_description(volume: PersistentVolume) -> None:
+    """Keep an outdated TrashedVolume from erasing data that is in use again (`trashfiles`). Works on a full disk."""
+    path = path_of(volume)
+    if read_description(path).get("uid") != volume.uid:
+        description_of(path).unlink(missing_ok=True)
+    sync_directory(path.parent)
 
 
 def _is_reserved(volume: PersistentVolume) -> bool:
@@ -282,29 +304,22 @@ def to_copy(volume: PersistentVolume) -> bool:
     return is_local(volume) and not volume.deleting and COPY_OF in volume.metadata.annotations
 
 
+def owns_path(volume: PersistentVolume) -> bool:
+    """Whether a volume's path was made for it. Other paths are never deleted."""
+    return path_of(volume).name == volume.metadata.annotations.get(ADOPTED, volume.name)
+
+
 def delete(volume: PersistentVolume, notes: Path) -> None:
     """Delete the data, if the volume's policy says so, and forget it. Raises ConfigError, OSError."""
+    path = path_of(volume)
     with volume_lock(volume):  # somebody may be copying it
-        _delete(volume, notes)
-
-
-def _delete(volume: PersistentVolume, notes: Path) -> None:
-    path, image = path_of(volume), image_of(volume)
-    if shared.is_shared(volume):
-        shared.check(path)
-    (notes / volume.name).unlink(missing_ok=True)
-    own_name = volume.metadata.annotations.get(ADOPTED, volume.name)
-    if volume.spec.get("persistentVolumeReclaimPolicy") != "Delete" or path.name != own_name:
-        return  # what does not bear the volume's name was not made for it
-    if image.exists():
-        diskimage.remove(image, path)
-    elif path.exists():
-        project = quota.project_of(path)
-        shutil.rmtree(path)
-        if project:
-            quota.release(path.parent, project)
-    description_of(path).unlink(missing_ok=True)
-    log.info("deleted the data of volume %s", volume.name)
+        if shared.is_shared(volume):
+            shared.check(path)
+        (notes / volume.name).unlink(missing_ok=True)
+        if volume.spec.get("persistentVolumeReclaimPolicy") == "Delete" and owns_path(volume):
+            staging.remove(path)
+            description_of(path).unlink(missing_ok=True)
+            log.info("deleted the data of volume %s", volume.name)
 
 
 class ProvisionedVolumes:

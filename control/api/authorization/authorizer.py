@@ -8,6 +8,7 @@ from control.api.authorization.access import Access
 from control.api.authorization.node_authorizer import NodeAuthorizer
 from control.api.authorization.rbac import Roles, Rules
 from control.api.authorization.rules import EVERYTHING
+from control.api.authorization.trash import access_to_claims
 from control.identity import MASTERS, MEMBERS, Caller
 from control.store.interface import Store
 
@@ -25,6 +26,7 @@ class ClusterAuthorizer:
     """Decides from the state that this member has applied."""
 
     def __init__(self, store: Store) -> None:
+        self._store = store
         self.roles = Roles(store)
         self.nodes = NodeAuthorizer(store)
 
@@ -41,6 +43,8 @@ class ClusterAuthorizer:
             return None
         if (access.group, access.resource) == CLAIM_METRICS:
             return self.refusal(caller, access._replace(group=""))
+        if (to_claims := access_to_claims(self._store, access)) and self.roles.refusal(caller, to_claims) is None:
+            return None
         return "\n".join(filter(None, (by_node, by_role)))
 
     def rules_of(self, caller: Caller, namespace: str) -> Rules:

@@ -8,7 +8,8 @@ handed to the class's provisioner (`provisioning`); a claim without a class gets
 now.
 
 A volume whose claim is gone is Released. One that was made here is then deleted, if its reclaim policy says so, and
-goes when its node has deleted the directory; drivers' volumes are left to the drivers, and all others are kept.
+goes when it is in the `trash`, or its node has deleted the directory.
+Drivers' volumes are left to the drivers, and all others are kept.
 Finalizers hold a bound volume, and a claim that a pod uses, until that is over. Source: Kubernetes' persistent volume
 and protection controllers.
 """
@@ -19,7 +20,7 @@ import datetime as dt
 from dataclasses import dataclass
 from typing import Any, Final
 
-from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
 from control.controllers.framework.intents import (
     NORMAL,
     WARNING,
@@ -33,6 +34,7 @@ from control.controllers.framework.intents import (
 )
 from control.controllers.storage.claimstatus import sync_status
 from control.controllers.storage.provisioning import claim_reference, directory_is_gone, is_copied, provision
+from control.controllers.storage.trash import Disposal, move_to_trash, namespace_uid_of
 from control.events import reference
 from control.scheduler.nodeselector import selects
 from control.scheduler.pod import claims_of
@@ -40,9 +42,10 @@ from control.scheduler.volumes import requested_size, size, unfit, waits
 from control.views import Pod
 from steersman import ApiError
 from steersman._shared.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
+from steersman._shared.trash import NAMESPACE_UID, SETTINGS_NAMESPACE, TrashedVolume, period_of
 from steersman.clock import rfc3339
 from steersman.references import claim_names
-from steersman.types import Node, core
+from steersman.types import Namespace, Node, core
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
 NAME: Final = "persistentvolume-binder"
@@ -70,6 +73,8 @@ class View:
         original: the volume of the claim that this one is to copy.
         node: where the claim's pod goes, or where the volume is.
         used: whether pods use the claim; looked up only when it is being deleted.
+        namespace_uid: of the claim's namespace, if the volume does not record it yet.
+        disposal: set if the volume is being deleted and goes to the trash.
     """
 
     claim: PersistentVolumeClaim | None = None
@@ -83,6 +88,8 @@ class View:
     placed: str = ""
     default_class: str = ""
     original: PersistentVolume | None = None
+    namespace_uid: str = ""
+    disposal: Disposal | None = None
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -244,8 +251,13 @@ def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) 
         phase = "Failed" if _needs_manual_reclaim(volume) else "Released"
     else:
         phase = "Bound" if claim.spec.volume_name == volume.name else volume.status.phase or "Available"
+    if view.namespace_uid:  # the namespace may be gone by the time that the volume goes to the trash
+        owner = {"metadata": {"annotations": {NAMESPACE_UID: view.namespace_uid}}}
+        plan.add(Patch(PersistentVolume, volume.name, owner, uid=volume.uid))
     if volume.deleting:
-        if phase != "Bound" and VOLUME_FINALIZER in volume.metadata.finalizers:
+        if phase != "Bound" and view.disposal is not None:
+            move_to_trash(volume, view.disposal, now, plan)
+        elif phase != "Bound" and VOLUME_FINALIZER in volume.metadata.finalizers:
             plan.add(_remove_finalizer(volume, VOLUME_FINALIZER), f"{volume.name} is not bound to a claim")
         elif phase != "Bound" and FINALIZER in volume.metadata.finalizers and directory_is_gone(volume, view.node):
             plan.add(_remove_finalizer(volume, FINALIZER), f"the directory of {volume.name} has been deleted")
@@ -298,6 +310,8 @@ class PersistentVolumeController(Controller[Key, View]):
         self._classes = context.cache(StorageClass)
         self._pods = context.cache(Pod)
         self._nodes = context.cache(Node)
+        self._namespaces = context.cache(Namespace)
+        self._trash = context.cache(TrashedVolume)
         self._placed: dict[Key, str] = {}  # by claim: the node of a pod that names it
 
     def watch(self, enqueue: Enqueue) -> None:
@@ -349,6 +363,7 @@ class PersistentVolumeController(Controller[Key, View]):
                 if new is not None and not claim.spec.volume_name and claim.spec.storage_class_name in ("", new.name):
                     enqueue((claim.namespace, claim.name), self._classes.change_revision)
 
+        enqueue_changed(self._trash, enqueue)
         self._nodes.subscribe(node_changed)
         self._classes.subscribe(class_changed)
         self._claims.subscribe(claim_changed)
@@ -376,7 +391,14 @@ class PersistentVolumeController(Controller[Key, View]):
             if held is not None and held.uid and (claim is None or claim.uid != held.uid):
                 # Data safety depends on it, so a stale cache will not do.
                 claim = await self._newest_claim(held.namespace, held.name)
-            return View(claim, volume, node=self._nodes.get("", node_of(volume)), of_claim=False)
+            return View(
+                claim,
+                volume,
+                node=self._nodes.get("", node_of(volume)),
+                of_claim=False,
+                namespace_uid=await self._unrecorded_namespace(volume, claim),
+                disposal=await self._disposal(volume),
+            )
         claim = self._claims.get(namespace, name)
         if claim is None:
             return None
@@ -400,6 +422,23 @@ class PersistentVolumeController(Controller[Key, View]):
             default_class=self._default_class(),
             original=original,
         )
+
+    async def _unrecorded_namespace(self, volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
+        if claim is None or not is_local(volume) or not _has(volume, claim):
+            return ""
+        namespace = self._namespaces.get("", claim.namespace)
+        if namespace is not None and namespace.uid == volume.metadata.annotations.get(NAMESPACE_UID):
+            return ""
+        return await namespace_uid_of(self._client, claim)
+
+    async def _disposal(self, volume: PersistentVolume) -> Disposal | None:
+        if not volume.deleting or VOLUME_FINALIZER not in volume.metadata.finalizers:
+            return None  # without that finalizer, its node may have begun to erase it
+        storage_class = self._classes.get("", volume.spec.storage_class_name)
+        if not (period_s := period_of(volume, storage_class, self._namespaces.get("", SETTINGS_NAMESPACE))):
+            return None
+        document = await self._client.get(PersistentVolume.PLURAL, volume.name)
+        return Disposal(document, period_s, self._trash.get("", volume.name))
 
     def _original(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
         """The volume of the claim that this one names as its source, if it has one."""

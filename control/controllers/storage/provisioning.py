@@ -26,6 +26,7 @@ from steersman._shared.localvolumes import (
     is_local,
     name_on_node,
 )
+from steersman._shared.trash import PERIOD
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
@@ -142,6 +143,8 @@ def volume_for(
     annotations = {PROVISIONED_BY: PROVISIONER, SELECTED_NODE: node.name}
     if kept := storage_class.parameters.get("size"):
         annotations[SIZE] = kept
+    if any(owner.controller and owner.kind == "Pod" for owner in claim.metadata.owner_references):
+        annotations[PERIOD] = "0"  # ephemeral volumes would push real data out of the trash
     if original is not None:
         there = original.spec.local or original.spec.host_path
         assert there is not None

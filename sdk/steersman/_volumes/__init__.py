@@ -2,4 +2,5 @@
 
 `listing` compares the store with the nodes' disks, and `recovery` resolves the differences. `transfer` reads and writes
 the data of volumes, and `placement` moves them with it. `removal` checks a node before its disk is erased.
+`trash` restores and erases deleted volumes.
 """

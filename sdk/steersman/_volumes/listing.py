@@ -11,6 +11,7 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from steersman._shared import localvolumes as local
+from steersman._shared.trash import TrashedVolume
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import streams_pb2
@@ -29,9 +30,10 @@ class Volume:
     """A volume on a node.
 
     Attributes:
-        status: a PersistentVolume's phase, Terminating, Orphaned, Missing, DiskFull or ReadOnly.
+        status: a PersistentVolume's phase, Terminating, Orphaned, Missing, DiskFull or ReadOnly; or a state of the trash.
         claim: as "namespace/name". Of an orphan, the claim that it last had.
         document: the PersistentVolume. Of an orphan, the node's description.
+        trashed: the TrashedVolume, if the volume is in the trash.
     """
 
     name: str
@@ -42,10 +44,18 @@ class Volume:
     capacity: str = ""
     message: str = ""
     document: Document = field(default_factory=dict)
+    trashed: TrashedVolume | None = None
 
     def to_dict(self) -> dict[str, str]:
         """For `-o json`."""
-        return {key: getattr(self, key) for key in ("name", "status", "node", "path", "claim", "capacity", "message")}
+        keys = ("name", "status", "node", "path", "claim", "capacity", "message")
+        fields = {key: getattr(self, key) for key in keys}
+        if self.trashed is not None:
+            fields |= {
+                "deleted": self.trashed.metadata.creation_timestamp,
+                "expires": self.trashed.spec.expiration_time,
+            }
+        return fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +64,7 @@ class Listing:
 
     volumes: list[Volume]
     unsearched: dict[str, str]
+    trash: list[Volume] = field(default_factory=list)
 
 
 async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
@@ -69,10 +80,53 @@ async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
     names = [name for document in nodes if node in ("", name := document["metadata"]["name"])]
     answers = dict(zip(names, await asyncio.gather(*(_on_disk(client, name, parents) for name in names)), strict=True))
     # Read last: a volume that is created meanwhile must not look like an orphan.
+    trash_before = await _visible_trash(client)  # nor must a volume that enters or leaves the trash
     stored = (await client.list("persistentvolumes")).items
+    trash = await _visible_trash(client)
+    in_trash = {(volume.node, volume.path) for volume in (*trash_before, *trash)}
     on_disk = {name: answer for name, answer in answers.items() if not isinstance(answer, str)}
-    volumes = [volume for volume in compare(stored, nodes, on_disk) if node in ("", volume.node)]
-    return Listing(volumes, {name: answer for name, answer in answers.items() if isinstance(answer, str)})
+    volumes = [
+        volume
+        for volume in compare(stored, nodes, on_disk)
+        if node in ("", volume.node) and not (volume.status == ORPHANED and (volume.node, volume.path) in in_trash)
+    ]
+    unsearched = {name: answer for name, answer in answers.items() if isinstance(answer, str)}
+    return Listing(volumes, unsearched, [volume for volume in trash if node in ("", volume.node)])
+
+
+async def list_trash(client: AsyncClient, namespace: str = "") -> list[Volume]:
+    """The whole trash, oldest first. A user who may not list it gets the part of `namespace`. Raises ApiError."""
+    try:
+        trash = await client.list(TrashedVolume)
+    except ApiError as error:
+        if error.reason == "NotFound":  # the cluster's version has no trash
+            return []
+        if error.reason != "Forbidden" or not namespace:
+            raise
+        uid = (await client.get("namespaces", namespace))["metadata"]["uid"]
+        trash = await client.list(TrashedVolume, fields=f"spec.namespace={namespace},spec.namespaceUID={uid}")
+    return [
+        Volume(
+            trashed.name,
+            trashed.state,
+            "" if trashed.is_shared else trashed.spec.node,
+            str(PurePosixPath(trashed.path)),
+            trashed.claim,
+            str(trashed.volume.spec.capacity["storage"]),
+            trashed=trashed,
+        )
+        for trashed in sorted(trash, key=lambda trashed: trashed.metadata.creation_timestamp)
+    ]
+
+
+async def _visible_trash(client: AsyncClient) -> list[Volume]:
+    """A role that was written before the trash existed must still be able to list volumes."""
+    try:
+        return await list_trash(client)
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        return []
 
 
 async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> list[Document] | str:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from steersman import quantity
 from steersman._shared import localvolumes as local
+from steersman._shared.trash import PERIOD
 from steersman._volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -30,9 +31,14 @@ class VolumeError(Exception):
     """An operation is refused or did not finish. The message says why, and what to do."""
 
 
+def matching(volumes: Iterable[Volume], name: str, namespace: str) -> list[Volume]:
+    """The volumes that have this name, or whose claim has it."""
+    return [volume for volume in volumes if name == volume.name or volume.claim in (name, f"{namespace}/{name}")]
+
+
 def select(volumes: Iterable[Volume], name: str, namespace: str, *, orphans_first: bool) -> Volume:
     """The volume with this name, or that of the claim with this name. Raises VolumeError."""
-    matches = [volume for volume in volumes if name == volume.name or volume.claim in (name, f"{namespace}/{name}")]
+    matches = matching(volumes, name, namespace)
     matches = [volume for volume in matches if (volume.status == ORPHANED) == orphans_first] or matches
     if not matches:
         raise VolumeError(
@@ -95,7 +101,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
 
 
 async def delete(client: AsyncClient, volume: Volume) -> None:
-    """Delete an unclaimed volume with its data. Raises ApiError, VolumeError."""
+    """Delete an unclaimed volume with its data, bypassing the trash. Raises ApiError, VolumeError."""
     _check_unclaimed(volume, "deleted")
     document = volume.document
     if volume.status == ORPHANED:
@@ -116,7 +122,9 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
     await until(node_knows, f"{volume.node} has not taken over {name}")
     if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
         raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
-    await client.patch(VOLUMES, name, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
+    await client.patch(
+        VOLUMES, name, {"metadata": {"annotations": {PERIOD: "0"}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
+    )
     await _delete_object(client, name)
     await until(gone, f"{volume.node} has not finished deleting {name}")
 

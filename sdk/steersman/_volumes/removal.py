@@ -5,6 +5,14 @@ from __future__ import annotations
 from steersman._volumes.listing import Listing, at_risk
 
 
+def trash_warnings(listing: Listing) -> list[str]:
+    """The trash does not prevent a node's removal, but is lost with it."""
+    return [
+        f"the trashed volume {volume.name} of the claim {volume.claim} cannot be restored once {volume.node} is removed"
+        for volume in listing.trash
+    ]
+
+
 def refusal(node: str, listing: Listing, override: str) -> str:
     """Why a node must not be removed; "" if it has no data.
 

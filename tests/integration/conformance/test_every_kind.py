@@ -177,6 +177,7 @@ STATUS_ALONE = {
     "volumeattachments",
 }
 APART = {  # tested by themselves
+    ("storage.steersman.io/v1", "trashedvolumes"),
     ("v1", "events"),
     ("events.k8s.io/v1", "events"),
     ("apiextensions.k8s.io/v1", "customresourcedefinitions"),

@@ -30,9 +30,12 @@ class Disk:
         self.node, self.image_dir, self.pods_cgroup = node, node.root, "/pods"
         self.device = node.root.stat().st_dev
         self.taken = self.images = 0
+        self.has_trash = False
         usage = PodUsage(node.host, Host(), self)
         options = PressureSettings(**({"hard": thresholds("nodefs.available<10%")} | options))
-        manager = EvictionManager(options, node.host, node.workers, self, usage, self.remove_images, lambda: None)
+        manager = EvictionManager(
+            options, node.host, node.workers, self, usage, self.remove_images, lambda: None, lambda _: self.has_trash
+        )
         node.tasks.append(asyncio.ensure_future(manager.run()))
 
     def read(self):
@@ -76,6 +79,17 @@ async def test_no_pod_is_evicted_needlessly(node, pod, cause):
     await node.time.advance(15)
     assert worker.status()["phase"] == "Running"
     assert any(event["reason"] == "EvictionCannotReclaim" for event in node.events) == (cause != "images")
+
+
+async def test_a_disk_is_not_under_pressure_while_it_has_trash(node, pod):
+    worker, disk = await writer(node, pod, "web", 4 * MI), Disk(node)
+    disk.taken, disk.has_trash = 88 * MI, True
+    await node.time.advance(15)
+    assert not node.host.pressure
+    assert not worker.stopping
+    disk.has_trash = False
+    await node.time.advance(2)
+    assert worker.stopping
 
 
 async def test_a_soft_threshold_waits_for_its_grace_period_and_reclaims_the_minimum(node, pod):

@@ -1,4 +1,4 @@
-"""`volume`: list local volumes, and recover from missing or orphaned data."""
+"""`volume`: list local volumes, and recover deleted, missing or orphaned data."""
 
 from __future__ import annotations
 
@@ -9,13 +9,15 @@ from typing import Final, TypeVar
 import click
 
 from steersman import quantity
-from steersman._volumes import placement, recovery, removal
-from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_volumes
+from steersman._shared.trash import PERIOD, SETTINGS_NAMESPACE, TRASHED
+from steersman._volumes import placement, recovery, removal, trash
+from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
 from steersman.cli.common.progress import on_interrupt, transfer_progress
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
-from steersman.types import Node
+from steersman.errors import ApiError
+from steersman.types import Namespace, Node
 
 T = TypeVar("T")
 
@@ -27,7 +29,7 @@ _yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for con
 
 @click.group()
 def volume() -> None:
-    """List and move local volumes, and recover from missing or orphaned data.
+    """List and move local volumes, and recover deleted, missing or orphaned data.
 
     \b
     Examples:
@@ -48,9 +50,27 @@ def _listing(session: Session, node: str) -> Listing:
     return listing
 
 
-def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> Volume:
+def _visible_listing(session: Session, node: str) -> Listing:
+    """All volumes for an administrator, and the trash of the namespace for other users."""
     try:
-        return recovery.select(_listing(session, node).volumes, name, session.namespace, orphans_first=orphans_first)
+        return _listing(session, node)
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        trashed = session.run(lambda client: list_trash(client, session.namespace))
+        print_warnings([f"your permissions cover only the trash of the namespace {session.namespace}"])
+        return Listing([], {}, [entry for entry in trashed if node in ("", entry.node)])
+
+
+def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> Volume:
+    return _select_from(_listing(session, node), name, session.namespace, orphans_first=orphans_first)
+
+
+def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: bool) -> Volume:
+    if recovery.matching(listing.trash, name, namespace) and not recovery.matching(listing.volumes, name, namespace):
+        raise click.ClickException(f"{name} is in the trash: bring it back with `steer volume restore {name}`")
+    try:
+        return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
     except recovery.VolumeError as error:
         raise click.ClickException(str(error)) from None
 
@@ -69,8 +89,9 @@ def _report(output: str, text: str, **result: str) -> None:
 @format_option
 @click.pass_obj
 def list_(session: Session, node: str, output: str) -> None:
-    """List the local volumes of all namespaces, including orphaned and missing ones.
+    """List the local volumes of all namespaces, including trashed, orphaned and missing ones.
 
+    A Trashed volume was deleted and can be restored. Users of one namespace see only its trash.
     An Orphaned volume is on a node's disk but has no PersistentVolume. A Missing volume's data is no longer on its
     node.
 
@@ -78,22 +99,25 @@ def list_(session: Session, node: str, output: str) -> None:
     Examples:
       steer volume list --node node-1
     """
-    listing = _listing(session, node)
+    listing = _visible_listing(session, node)
+    volumes = [*listing.volumes, *listing.trash]
     if output == "json":
-        print_json({"volumes": [entry.to_dict() for entry in listing.volumes], "unsearchedNodes": listing.unsearched})
+        print_json({"volumes": [entry.to_dict() for entry in volumes], "unsearchedNodes": listing.unsearched})
         return
-    if not listing.volumes:
+    if not volumes:
         click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
         return
-    rows = [(entry.name, entry.status, entry.claim, entry.node, entry.capacity) for entry in listing.volumes]
-    print_rows([("NAME", "STATUS", "CLAIM", "NODE", "CAPACITY"), *([cell or "-" for cell in row] for row in rows)])
+    columns = ["name", "status", "claim", "node", "capacity", *(("deleted", "expires") if listing.trash else ())]
+    rows = [[entry.to_dict().get(column) or "-" for column in columns] for entry in volumes]
+    print_rows([[column.upper() for column in columns], *rows])
     hints = {
+        TRASHED: "Trashed: bring the data back with `steer volume restore NAME`, or erase it with `steer volume delete NAME`.",
         ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
         MISSING: "Missing: bring back the disk or node, run `steer backup restore --claim CLAIM`, "
         "or start empty with `steer volume accept-loss NAME`.",
     }
     for status, hint in hints.items():
-        if any(entry.status == status for entry in listing.volumes):
+        if any(entry.status == status for entry in volumes):
             print_line(hint, err=True)
 
 
@@ -132,22 +156,85 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
 
 
 @volume.command()
+@click.argument("name", metavar="CLAIM|VOLUME")
+@click.option("--claim", default="", help="The claim to create.  [default: the deleted claim's name]")
+@format_option
+@click.pass_obj
+def restore(session: Session, name: str, claim: str, output: str) -> None:
+    """Bring a deleted volume back from the trash, with a new claim.
+
+    The claim is created in the volume's namespace. An administrator can choose another namespace with -n.
+
+    \b
+    Examples:
+      steer volume restore data -n shop
+      steer volume restore shop/data --claim recovered -n rescue
+    """
+
+    async def work(client: AsyncClient) -> tuple[Volume, str]:
+        selected = trash.select(await list_trash(client, session.namespace), name, session.namespace)
+        key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
+        if problem := await trash.node_problem(client, selected):
+            print_warnings([f"{problem}, so pods cannot use the data until that node is back"])
+        return selected, key
+
+    selected, key = _run(session, work)
+    text = f"volume/{selected.name} restored as claim {key}"
+    _report(output, text, volume=selected.name, claim=key, node=selected.node)
+
+
+@volume.command("trash")
+@click.option(
+    "--period", metavar="DURATION", help="How long to keep deleted volumes, such as 72h. 0 turns the trash off."
+)
+@format_option
+@click.pass_obj
+def trash_(session: Session, period: str | None, output: str) -> None:
+    """Show or set how long the cluster keeps the data of deleted volumes.
+
+    The annotation steersman.io/trash-period on a StorageClass overrides this period. Volumes that are already in the
+    trash keep their expiration time.
+
+    \b
+    Examples:
+      steer volume trash --period 72h
+    """
+    if period is not None:
+        _run(session, lambda client: trash.set_period(client, period))
+    settings = session.run(lambda client: client.get(Namespace, SETTINGS_NAMESPACE))
+    current = settings.metadata.annotations.get(PERIOD, "0")
+    text = "The trash is off. Turn it on with `steer volume trash --period 72h`."
+    if current != "0":
+        text = f"Deleted volumes stay in the trash for {current}, unless their StorageClass has its own period."
+    _report(output, text, period=current)
+
+
+@volume.command()
 @click.argument("name")
 @_node_option
 @_yes_option
 @format_option
 @click.pass_obj
 def delete(session: Session, name: str, node: str, yes: bool, output: str) -> None:
-    """Delete an orphaned or released volume and its data.
+    """Erase the data of a trashed, orphaned or released volume at once. This cannot be undone.
 
     \b
     Examples:
       steer volume delete pvc-3f2a
     """
-    selected = _select(session, name, node, orphans_first=True)
-    if selected.status in recovery.UNCLAIMED:
-        _confirm(f"Delete the data in {selected.path} on {selected.node or 'the shared storage'}?", yes=yes)
-    _run(session, lambda client: recovery.delete(client, selected))
+    listing = _visible_listing(session, node)
+    if recovery.matching(listing.trash, name, session.namespace):
+        unclaimed = [entry for entry in listing.volumes if entry.status in recovery.UNCLAIMED]
+        try:
+            selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
+        except recovery.VolumeError as error:
+            raise click.ClickException(str(error)) from None
+    else:
+        selected = _select_from(listing, name, session.namespace, orphans_first=True)
+    if selected.trashed or selected.status in recovery.UNCLAIMED:
+        place = f"{selected.path} on {selected.node or 'the shared storage'}"
+        _confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
+    _run(session, lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
     _report(output, f"volume/{selected.name} deleted", volume=selected.name, node=selected.node)
 
 
@@ -248,7 +335,9 @@ def check_removal(session: Session, node: str, override_hint: str, output: str) 
     Examples:
       steer volume check-removal node-1
     """
-    refusal = removal.refusal(node, _listing(session, node), "" if override_hint == NO_HINT else override_hint)
+    listing = _listing(session, node)
+    print_warnings(removal.trash_warnings(listing))
+    refusal = removal.refusal(node, listing, "" if override_hint == NO_HINT else override_hint)
     if output == "json":
         print_json({"node": node, "removable": not refusal, "message": refusal})
     else:

@@ -1,0 +1,29 @@
+"""Refuses a trash period that is malformed, and warns about one that would have no effect."""
+
+from __future__ import annotations
+
+from control.admission.chain import DELETE, Request, View
+from steersman._shared.durations import parse_duration
+from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER
+from steersman._shared.trash import PERIOD, SETTINGS_NAMESPACE
+from steersman.errors import ApiError
+
+
+def validate(request: Request, _view: View) -> ApiError | None:
+    if request.operation == DELETE or request.subresource:
+        return None
+    annotations = request.subject["metadata"].get("annotations") or {}
+    before = (request.old["metadata"].get("annotations") or {}) if request.old else {}
+    if annotations.get(PERIOD) in (None, before.get(PERIOD)):
+        return None
+    try:
+        parse_duration(annotations[PERIOD])
+    except ValueError:
+        return request.forbidden(f'annotation {PERIOD} must be a duration such as 72h or 30m, or "0" for no trash')
+    is_ours = PROVISIONER in (request.subject.get("provisioner"), annotations.get(PROVISIONED_BY))
+    if not is_ours and not (request.concerns("namespaces") and request.name == SETTINGS_NAMESPACE):
+        request.warnings.append(
+            f"annotation {PERIOD} is ignored: it applies to the namespace {SETTINGS_NAMESPACE}, and to the "
+            f"StorageClasses and PersistentVolumes of the provisioner {PROVISIONER}"
+        )
+    return None

@@ -1,0 +1,254 @@
+"""Moves deleted volumes to the trash, restores them for claims that name them, and expires them.
+
+The binder calls `move_to_trash`, and the controller here does the rest. `steersman._shared.trash` describes the states.
+Each step is one write, and at every moment the data has a PersistentVolume, a TrashedVolume or both.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+from typing import Any, Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import (
+    NORMAL,
+    WARNING,
+    Create,
+    Delete,
+    Failure,
+    Patch,
+    Plan,
+    RecordEvent,
+    Result,
+)
+from control.controllers.storage.provisioning import claim_reference
+from control.events import reference
+from steersman import ApiError, AsyncClient
+from steersman._shared import localvolumes as local
+from steersman._shared.trash import NAMESPACE_UID, RESTORED_FROM, RESTORING, TrashedVolume, restore_problem
+from steersman.clock import parse_time, rfc3339
+from steersman.types import Namespace, Node
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+
+CLOCK_GRACE_S: Final = 600.0  # a new leader expires nothing sooner, so that NTP can correct its clock after a boot
+REMEMBERED_UIDS: Final = 20  # predecessors of a restored volume
+# Annotations that do not apply to a restored volume.
+TRANSIENT: Final = (local.COPY_OF, local.MOVING_TO, local.LOSS_ACCEPTED, local.PROBLEM, local.PROBLEM_MESSAGE)
+
+
+@dataclass(frozen=True, slots=True)
+class Disposal:
+    """A volume that goes to the trash: its whole document, its period, and the TrashedVolume that has its name."""
+
+    document: dict[str, Any]
+    period_s: float
+    trashed: TrashedVolume | None
+
+
+def move_to_trash(volume: PersistentVolume, disposal: Disposal, now: dt.datetime, plan: Plan) -> None:
+    """Replace a deleted, unbound volume by a TrashedVolume. Its node need not be up."""
+    if disposal.trashed is None:
+        failed = RecordEvent(reference(volume), WARNING, "VolumeFailedDelete", "Cannot move the volume to the trash")
+        plan.add(Create(_trashed_volume(volume, disposal, now), failed=failed), f"{volume.name} goes to the trash")
+    elif disposal.trashed.spec.volume_uid == volume.uid:
+        finalizers = [name for name in volume.metadata.finalizers if name not in (local.PROTECTION, local.FINALIZER)]
+        # If another finalizer keeps the object, its node must not erase the data.
+        patch = {"metadata": {"finalizers": finalizers}, "spec": {"persistentVolumeReclaimPolicy": "Retain"}}
+        plan.add(Patch(PersistentVolume, volume.name, patch, revision=volume.metadata.resource_version))
+
+
+def _trashed_volume(volume: PersistentVolume, disposal: Disposal, now: dt.datetime) -> dict[str, Any]:
+    annotations = {key: value for key, value in volume.metadata.annotations.items() if key not in TRANSIENT}
+    metadata = {"name": volume.name, "labels": volume.metadata.labels, "annotations": annotations}
+    return {
+        "apiVersion": TrashedVolume.API_VERSION,
+        "kind": TrashedVolume.KIND,
+        "metadata": {"name": volume.name, "finalizers": [local.FINALIZER]},
+        "spec": {
+            "namespace": volume.spec.claim_ref.namespace if volume.spec.claim_ref is not None else "",
+            "namespaceUID": annotations.get(NAMESPACE_UID, ""),
+            "volumeUID": volume.uid,
+            "node": local.node_of(volume),
+            "expirationTime": rfc3339(now + dt.timedelta(seconds=disposal.period_s)),
+            "volume": {"metadata": metadata, "spec": disposal.document["spec"]},
+        },
+    }
+
+
+async def namespace_uid_of(client: AsyncClient, claim: PersistentVolumeClaim) -> str:
+    """The UID of a claim's namespace; "" if the claim is gone.
+
+    Two caches could pair the claim with an earlier or later namespace of the same name, so this reads from the store.
+    """
+    try:
+        namespace = await client.get(Namespace, claim.namespace)
+        current = await client.get(PersistentVolumeClaim, claim.name, claim.namespace)
+    except ApiError as error:
+        if error.reason != "NotFound":
+            raise
+        return ""
+    return namespace.uid if current.uid == claim.uid else ""
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The objects that have or request one volume name.
+
+    Attributes:
+        requests: the pending claims that name the volume, oldest first, each with the UID of its namespace.
+        node: the node that can erase the data; "" if there is none in the cluster.
+        remaining_s: the rest of the period by the monotonic clock.
+        is_binding: whether the claim of the PersistentVolume is still pending.
+    """
+
+    trashed: TrashedVolume | None
+    volume: PersistentVolume | None = None
+    requests: tuple[tuple[PersistentVolumeClaim, str], ...] = ()
+    node: str = ""
+    remaining_s: float = 0.0
+    is_binding: bool = False
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Bring one volume of the trash a step further."""
+    plan, trashed = Plan(), view.trashed
+    claim = _entitled_claim(view, plan)
+    if trashed is None:
+        return plan.result()
+    if view.volume is not None:
+        # Clients wait for their claim for as long as the TrashedVolume exists.
+        if view.volume.uid != trashed.spec.volume_uid and not (view.is_binding and trashed.state == RESTORING):
+            forget = _delete(trashed) if trashed.state == RESTORING else _set_erasable(trashed, erasable=False)
+            plan.add(forget, f"{trashed.name} has a PersistentVolume again")
+    elif view.node not in ("", trashed.spec.node):
+        plan.add(Patch(TrashedVolume, trashed.name, {"spec": {"node": view.node}}, uid=trashed.uid))
+    elif trashed.deleting:
+        if not view.node and not trashed.is_shared:
+            plan.add(_set_erasable(trashed, erasable=False), f"the node of {trashed.name} has left the cluster")
+    elif claim is not None and trashed.state == RESTORING:
+        done = RecordEvent(reference(claim), NORMAL, "RestoredFromTrash", "Restored volume {name} from the trash")
+        failed = RecordEvent(reference(claim), WARNING, "FailedBinding", "Cannot restore the volume from the trash")
+        plan.add(Create(_restored_volume(trashed, claim), done=done, failed=failed))
+    elif claim is not None:
+        plan.add(_set_erasable(trashed, erasable=False), f"{claim.key} requests {trashed.name}")
+    elif trashed.state == RESTORING:
+        plan.add(_set_erasable(trashed, erasable=True), f"no claim requests {trashed.name} any more")
+    elif (remaining_s := max(view.remaining_s, (parse_time(trashed.spec.expiration_time) - now).total_seconds())) > 0:
+        return Result(plan.result().intents, requeue_after=remaining_s)
+    else:
+        plan.add(_delete(trashed), f"{trashed.name} has expired")
+    return plan.result()
+
+
+def _entitled_claim(view: View, plan: Plan) -> PersistentVolumeClaim | None:
+    """The first claim that may have the data. Claims that may not get an event."""
+    for claim, namespace_uid in view.requests:
+        if not (problem := restore_problem(view.trashed, claim, namespace_uid)):
+            return claim
+        plan.add(RecordEvent(reference(claim), WARNING, "FailedBinding", problem))
+    return None
+
+
+def _set_erasable(trashed: TrashedVolume, *, erasable: bool) -> Patch:
+    others = [name for name in trashed.metadata.finalizers if name != local.FINALIZER]
+    patch = {"metadata": {"finalizers": [*others, local.FINALIZER] if erasable else others}}
+    return Patch(TrashedVolume, trashed.name, patch, revision=trashed.metadata.resource_version)
+
+
+def _delete(trashed: TrashedVolume) -> Delete:
+    return Delete(TrashedVolume, trashed.name, revision=trashed.metadata.revision)
+
+
+def _restored_volume(trashed: TrashedVolume, claim: PersistentVolumeClaim) -> dict[str, Any]:
+    old = trashed.volume.metadata
+    annotations = {
+        local.LAYOUT: local.DIRECTORY,  # a volume with a layout never starts empty; its node corrects the value
+        **old.annotations,
+        local.SELECTED_NODE: trashed.spec.node,
+        NAMESPACE_UID: trashed.spec.namespace_uid,
+        RESTORED_FROM: " ".join(trashed.volume_uids[-REMEMBERED_UIDS:]),
+    }
+    metadata = {"name": trashed.name, "labels": old.labels, "annotations": annotations, "finalizers": [local.FINALIZER]}
+    spec = {**trashed.spec.volume["spec"], "claimRef": claim_reference(claim)}
+    return {"apiVersion": "v1", "kind": PersistentVolume.KIND, "metadata": metadata, "spec": spec}
+
+
+def _requested_volume(claim: PersistentVolumeClaim) -> tuple[str, ...]:
+    waits = claim.status.phase == "Pending" and claim.spec.volume_name.startswith("pvc-") and not claim.deleting
+    return (claim.spec.volume_name,) if waits else ()
+
+
+class TrashController(Controller[str, View]):
+    """Reconciles a volume name when its TrashedVolume, its PersistentVolume, a claim for it or a node changes."""
+
+    name = "volume-trash-controller"
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._client = context.client
+        self._clock = context.clock
+        self._trash = context.cache(TrashedVolume)
+        self._volumes = context.cache(PersistentVolume)
+        self._claims = context.cache(PersistentVolumeClaim, requested_volume=_requested_volume)
+        self._nodes = context.cache(Node)
+        self._deadlines: dict[str, float] = {}  # by name, on the monotonic clock
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def trash_changed(old: TrashedVolume | None, new: TrashedVolume | None) -> None:
+            trashed = new or old
+            assert trashed is not None
+            if old is None or new is None or old.spec.expiration_time != new.spec.expiration_time:
+                self._deadlines.pop(trashed.name, None)
+            enqueue(trashed.name, self._trash.change_revision)
+
+        def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
+            volume = new or old
+            assert volume is not None
+            enqueue(volume.name, self._volumes.change_revision)
+
+        def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
+            for claim in filter(None, (old, new)):
+                for name in _requested_volume(claim):
+                    enqueue(name, self._claims.change_revision)
+
+        def node_changed(old: Node | None, new: Node | None) -> None:
+            if old is None or new is None or old.ready != new.ready:
+                for trashed in self._trash.list():
+                    enqueue(trashed.name, self._nodes.change_revision)
+
+        self._trash.subscribe(trash_changed)
+        self._volumes.subscribe(volume_changed)
+        self._claims.subscribe(claim_changed)
+        self._nodes.subscribe(node_changed)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
+        trashed, volume = self._trash.get("", key), self._volumes.get("", key)
+        claims = sorted(
+            self._claims.by_index("requested_volume", key), key=lambda claim: claim.metadata.creation_timestamp
+        )
+        if volume is not None:
+            owner = volume.spec.claim_ref
+            return View(
+                trashed, volume, is_binding=owner is not None and any(claim.uid == owner.uid for claim in claims)
+            )
+        requests = tuple([(claim, await namespace_uid_of(self._client, claim)) for claim in claims])
+        if trashed is None:
+            return View(None, requests=requests)
+        return View(trashed, None, requests, self._eraser(trashed), self._remaining_s(trashed))
+
+    def _eraser(self, trashed: TrashedVolume) -> str:
+        """The volume's own node. Any Ready node can replace the node of a shared volume."""
+        own = self._nodes.get("", trashed.spec.node)
+        if own is not None and (own.ready or not trashed.is_shared):
+            return own.name
+        return min((node.name for node in self._nodes.list() if node.ready and trashed.is_shared), default="")
+
+    def _remaining_s(self, trashed: TrashedVolume) -> float:
+        """Count the period down on the monotonic clock too, so that a jump of the wall clock erases nothing."""
+        if trashed.name not in self._deadlines:
+            expires = parse_time(trashed.spec.expiration_time)
+            period_s = (expires - parse_time(trashed.metadata.creation_timestamp)).total_seconds()
+            remaining_s = max(CLOCK_GRACE_S, (expires - self._clock.now()).total_seconds())
+            self._deadlines[trashed.name] = self._clock.monotonic() + min(period_s, remaining_s)
+        return self._deadlines[trashed.name] - self._clock.monotonic()

@@ -1,0 +1,92 @@
+"""The group storage.steersman.io/v1: TrashedVolume (see `steersman._shared.trash`).
+
+The kind is built in, because deleting a CustomResourceDefinition would erase the whole trash.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any, Final
+
+import msgspec
+
+from control.registry.custom.kinds import CustomKind
+from control.registry.custom.schema import StructuralSchema
+from control.registry.custom.values import validate
+from control.registry.fielderrors import ErrorList
+from control.registry.kinds.core import AGE, NAME
+from control.registry.resources import Column, Document
+from control.registry.tables import created
+from steersman._shared.trash import GROUP, TrashedVolume
+
+_SPEC: Final = {
+    "type": "object",
+    "required": ["volumeUID", "expirationTime", "volume"],
+    "properties": {
+        "namespace": {"type": "string", "description": "The namespace whose users may restore or erase the data."},
+        "namespaceUID": {"type": "string", "description": "The UID that this namespace must have."},
+        "volumeUID": {"type": "string", "description": "The UID of the deleted PersistentVolume."},
+        "node": {"type": "string", "description": "The node that will erase the data."},
+        "expirationTime": {"type": "string", "format": "date-time", "description": "When the data will be erased."},
+        "volume": {
+            "type": "object",
+            "x-kubernetes-preserve-unknown-fields": True,
+            "description": "The deleted PersistentVolume.",
+        },
+    },
+}
+_SCHEMA: Final = StructuralSchema.of(
+    {
+        "type": "object",
+        "description": "The data of a deleted local or shared volume. Deleting this object erases the data.",
+        "required": ["spec"],
+        "properties": {"spec": _SPEC},
+    }
+)
+
+
+def _validate(document: Document, errors: ErrorList) -> None:
+    validate(_SCHEMA, document, "", errors)
+    try:
+        trashed = TrashedVolume.from_dict(document)
+        complete = "storage" in trashed.volume.spec.capacity and trashed.path.startswith("/")
+    except (msgspec.ValidationError, LookupError, TypeError):
+        complete = False
+    if not complete:
+        errors.forbidden("spec.volume", "must be a PersistentVolume with a capacity, and a local or hostPath source")
+
+
+def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
+    for name in ("volume", "volumeUID"):
+        errors.immutable(f"spec.{name}", new.get("spec", {}).get(name), old["spec"][name])
+
+
+def _row(document: Document, now: dt.datetime) -> list[Any]:
+    trashed = TrashedVolume.from_dict(document)
+    return [trashed.name, trashed.state, trashed.claim, trashed.spec.expiration_time, created(document, now)]
+
+
+TRASHED_VOLUMES: Final = CustomKind(
+    group=GROUP,
+    version="v1",
+    kind=TrashedVolume.KIND,
+    plural=TrashedVolume.PLURAL,
+    singular="trashedvolume",
+    namespaced=False,
+    strategic=False,
+    validate=_validate,
+    validate_update=_validate_update,
+    selectable={"spec.namespace": "", "spec.namespaceUID": ""},
+    columns=(
+        NAME,
+        Column("Status", description="Trashed, Restoring or Erasing"),
+        Column("Claim", description="The deleted claim"),
+        Column("Expires", description="When the data will be erased"),
+        AGE,
+    ),
+    row=_row,
+    openapi=_SCHEMA.raw,
+    tree=_SCHEMA,
+)
+
+RESOURCES: Final = (TRASHED_VOLUMES,)

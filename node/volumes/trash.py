@@ -1,0 +1,233 @@
+"""The node's part of the trash: erases the volumes that expired or were deleted, and the oldest when a disk runs low.
+
+To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
+is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from node.events import EventRecorder
+from node.host.isolation import InThread, Sleep
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, provisioned, trashfiles
+from steersman._shared import localvolumes as local
+from steersman._shared.trash import ERASING, RESTORING, TRASHED, TrashedVolume
+from steersman.clock import Clock
+from steersman.v1 import node_pb2
+
+log = logging.getLogger(__name__)
+
+TICK_S: Final = 1.0
+CONFIRM_S, CONFIRM_POLLS = 3.0, 60  # how long the control plane may take to confirm an erasure
+STALLED_S: Final = 120.0  # after this long without progress, the trash no longer delays evictions
+# The trash leaves this much free above the eviction thresholds, for what pods write between two ticks.
+MARGIN_SHARE, MARGIN_BYTES_MAX, MARGIN_INODES_MAX = 0.05, 2 << 30, 50_000
+
+Thresholds = Callable[[int], tuple[int, int]]  # by device: the free bytes and inodes below which pods are evicted
+
+
+@dataclass(slots=True)
+class _Progress:
+    """What this agent has learned about a trashed volume. A new agent learns it again from the disk."""
+
+    device: int | None = None  # of its disk; None until the volume has been unmounted
+    usage: tuple[int, int] | None = None  # bytes and inodes
+    is_empty: bool = False  # its data is gone
+    is_erased: bool = False  # so are its description and its note
+    error: str = ""
+    retry_at: float = 0.0  # after an error
+
+
+class Trash:
+    """The trashed volumes of this node. `send` sends a message to the control plane, if there is a session."""
+
+    def __init__(
+        self,
+        trash: Mapping[str, TrashedVolume],
+        volumes: Mapping[str, PersistentVolume],
+        notes: Path,
+        thresholds: Thresholds,
+        send: Callable[[node_pb2.AgentMessage], object],
+        events: EventRecorder,
+        in_thread: InThread,
+        clock: Clock,
+        sleep: Sleep,
+    ) -> None:
+        self._trash = trash
+        self._volumes = volumes
+        self._notes = notes
+        self._thresholds = thresholds
+        self._send = send
+        self._events = events
+        self._in_thread = in_thread
+        self._clock = clock
+        self._sleep = sleep
+        self._progress: dict[str, _Progress] = defaultdict(_Progress)  # by UID
+        self._worked_at = clock.monotonic()
+        self._freed_at: dict[int | None, float] = {}  # by device
+
+    def can_free(self, device: int) -> bool:
+        """Whether a shortage on a disk is still for the trash to resolve, and not for an eviction."""
+        now = self._clock.monotonic()
+        if device in self._freed_at and now - self._freed_at[device] < 2 * TICK_S:
+            return True  # some file systems free blocks in the background
+        volumes = [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]
+        return now - self._worked_at < STALLED_S and any(
+            progress.device in (device, None) and not progress.is_empty and not progress.retry_at
+            for progress in volumes
+        )
+
+    async def run(self) -> None:
+        """Work until cancelled. Each shared directory has its own task, because its server may hang."""
+        tasks: dict[Path | None, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as group:
+            while True:
+                for uid in self._progress.keys() - {trashed.uid for trashed in self._trash.values()}:
+                    del self._progress[uid]
+                places: dict[Path | None, list[TrashedVolume]] = defaultdict(list)
+                for trashed in self._unused():
+                    places[Path(trashed.path).parent if trashed.is_shared else None].append(trashed)
+                for place, volumes in places.items():
+                    if place not in tasks or tasks[place].done():
+                        tasks[place] = group.create_task(self._synchronize(volumes))
+                await self._sleep(TICK_S)
+
+    def _unused(self) -> list[TrashedVolume]:
+        """The volumes that nobody is restoring or using, oldest first."""
+        if not self._trash:
+            return []
+        sources = (volume.spec.get("local") or volume.spec.get("hostPath") for volume in self._volumes.values())
+        used = {source["path"].rstrip("/") for source in sources if source}
+        return sorted(
+            (trashed for trashed in self._trash.values() if trashed.state != RESTORING and trashed.path not in used),
+            key=lambda trashed: (trashed.metadata.creation_timestamp, trashed.metadata.revision),
+        )
+
+    async def _synchronize(self, volumes: Sequence[TrashedVolume]) -> None:
+        disks: dict[int, list[TrashedVolume]] = defaultdict(list)
+        for trashed in volumes:
+            await self._advance(trashed)
+            progress = self._progress[trashed.uid]
+            if trashed.state == TRASHED and progress.device is not None and not progress.is_empty:
+                disks[progress.device].append(trashed)
+        for device, candidates in disks.items():
+            try:
+                victims = await self._in_thread(self._victims, device, candidates, list(self._volumes.values()))
+            except OSError as error:
+                self._failed(candidates[0], error)
+                self._progress[candidates[0].uid].device = None
+            else:
+                await self._make_room(victims)
+
+    async def _advance(self, trashed: TrashedVolume, *, needs_space: bool = False) -> None:
+        """Do what a volume's state asks for. Reports are repeated until the TrashedVolume is gone."""
+        progress = self._progress[trashed.uid]
+        if not trashed.is_shared:
+            self._worked_at = self._clock.monotonic()
+        if self._clock.monotonic() < progress.retry_at or self._trash.get(trashed.name) is not trashed:
+            return
+        try:
+            if trashed.state == ERASING and not progress.is_erased:
+                if problem := await self._in_thread(trashfiles.erase, trashed, self._notes):
+                    self._warn(trashed, "TrashNotErased", f"left the trash, but nothing was erased: {problem}")
+                progress.is_erased = progress.is_empty = True
+                self._freed_at[progress.device] = self._clock.monotonic()
+            elif needs_space:
+                if not await self._in_thread(trashfiles.erase_unconfirmed, trashed):
+                    self._failed(trashed, "the control plane has not confirmed its erasure")
+                    return
+                progress.is_empty = True
+                self._freed_at[progress.device] = self._clock.monotonic()
+            elif progress.device is None and not progress.is_empty:
+                progress.is_empty = not await self._in_thread(trashfiles.release, trashed, self._notes)
+                progress.device = await self._in_thread(trashfiles.device_of, trashed)
+                progress.retry_at = 0.0
+        except (ConfigError, OSError) as error:
+            self._failed(trashed, error)
+            return
+        if progress.is_empty:
+            self._report(trashed)
+
+    def _victims(
+        self, device: int, candidates: Sequence[TrashedVolume], volumes: Iterable[PersistentVolume]
+    ) -> list[TrashedVolume]:
+        """The oldest volumes that free enough of a disk. Blocks, and raises OSError."""
+        if trashfiles.device_of(candidates[0]) != device:
+            raise OSError("its disk was mounted or unmounted")
+        disk = os.statvfs(Path(candidates[0].path).parent)
+        free = disk.f_bavail * disk.f_frsize
+        least_bytes, least_inodes = self._thresholds(device)
+        margin = max(diskimage.MINIMUM_ROOM, min(MARGIN_BYTES_MAX, MARGIN_SHARE * disk.f_blocks * disk.f_frsize))
+        missing_bytes = least_bytes + margin - free
+        missing_inodes = least_inodes + min(MARGIN_INODES_MAX, MARGIN_SHARE * disk.f_files) - disk.f_favail
+        for needed in map(partial(_waiting_reservation, device), volumes):
+            # A reservation that would fail anyway is no reason to erase anything.
+            if free < needed <= free + sum(self._usage(trashed)[0] for trashed in candidates):
+                missing_bytes = max(missing_bytes, needed - free)
+        victims = []
+        for trashed in candidates:
+            if missing_bytes <= 0 and missing_inodes <= 0:
+                break
+            size, inodes = self._usage(trashed)
+            missing_bytes, missing_inodes = missing_bytes - size, missing_inodes - inodes
+            victims.append(trashed)
+        return victims
+
+    def _usage(self, trashed: TrashedVolume) -> tuple[int, int]:
+        progress = self._progress.get(trashed.uid) or _Progress()
+        progress.usage = progress.usage or trashfiles.usage(trashed)
+        return progress.usage
+
+    async def _make_room(self, victims: Sequence[TrashedVolume]) -> None:
+        if not victims:
+            return
+        for trashed in victims:
+            self._report(trashed)
+        for _ in range(CONFIRM_POLLS):
+            if all(self._trash.get(trashed.name) is not trashed for trashed in victims):
+                break
+            await self._sleep(CONFIRM_S / CONFIRM_POLLS)
+        requested = {trashed.uid: trashed for trashed in victims}
+        for trashed in self._unused():
+            if trashed.uid in requested and (trashed.state == ERASING or trashed is requested[trashed.uid]):
+                await self._advance(trashed, needs_space=True)
+                if trashed.state == ERASING or self._progress[trashed.uid].is_empty:
+                    self._warn(trashed, "TrashErasedEarly", "was erased from the trash to free disk space")
+        await self._sleep(TICK_S)  # measure again only when the file system shows the freed blocks
+
+    def _report(self, trashed: TrashedVolume) -> None:
+        erased = self._progress[trashed.uid].is_erased
+        report = node_pb2.TrashErasure(name=trashed.name, revision=trashed.metadata.revision, erased=erased)
+        self._send(node_pb2.AgentMessage(trash_erasure=report))
+
+    def _failed(self, trashed: TrashedVolume, error: object) -> None:
+        progress = self._progress[trashed.uid]
+        if progress.error != str(error):
+            self._warn(trashed, "TrashFailed", f"in the trash cannot be cleaned up, will retry: {error}")
+        progress.error, progress.retry_at = str(error), self._clock.monotonic() + provisioned.RETRY_S
+
+    def _warn(self, trashed: TrashedVolume, reason: str, text: str) -> None:
+        message = f"Volume {trashed.name} of the deleted claim {trashed.claim or '(none)'} {text}"
+        log.warning("%s", message)
+        self._events.node(reason, message, warning=True)
+
+
+def _waiting_reservation(device: int, volume: PersistentVolume) -> int:
+    """How many bytes a volume must reserve on a disk before its pod can start."""
+    if local.is_local(volume) and volume.metadata.annotations.get(local.SIZE) == local.RESERVED:
+        with suppress(OSError):
+            if "local" in volume.spec and (image := provisioned.image_of(volume)).stat().st_dev == device:
+                return diskimage.unallocated(image)
+    return 0

@@ -1,0 +1,194 @@
+"""The node's part of the trash, on a small real disk."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from node.host import mounts
+from node.host.isolation import in_thread
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, health, provisioned, shared, staging, trashfiles
+from node.volumes.trash import Trash
+from steersman._shared import localvolumes as local
+from steersman._shared.trash import RESTORED_FROM, TrashedVolume
+from steersman.clock import ManualClock
+from steersman.v1 import node_pb2
+from tests.integration.volumes.test_health import small_disk
+from tests.integration.volumes.test_sizes import MIB, Disk, disk, free  # noqa: F401 - disk is a fixture
+from tests.patience import until
+
+# ruff: noqa: F811
+LAYOUTS = ("directory", "image", "block", "shared")
+THRESHOLD = 10 * MIB  # for evictions; the trash keeps another 16 MiB free
+
+
+class Host:
+    """A node with a disk of 100 MiB, and a control plane that answers while it is `connected`."""
+
+    def __init__(self, disk: Disk) -> None:
+        self.parent, self.notes = small_disk(disk, 100), disk.notes
+        self.trashed: dict[str, TrashedVolume] = {}
+        self.volumes: dict[str, PersistentVolume] = {}
+        self.connected, self.events, self.clock = True, Mock(), ManualClock()
+        self.trash = Trash(
+            self.trashed,
+            self.volumes,
+            self.notes,
+            lambda _: (THRESHOLD, 0),
+            self.receive,
+            self.events,
+            in_thread,
+            self.clock,
+            self.sleep,
+        )
+
+    async def sleep(self, seconds: float) -> None:
+        self.clock.advance(seconds / 10)
+        await asyncio.sleep(seconds / 100)
+
+    def receive(self, message: node_pb2.AgentMessage) -> None:
+        if (
+            self.connected
+            and (trashed := self.trashed.pop(message.trash_erasure.name, None))
+            and not message.trash_erasure.erased
+        ):
+            self.trashed[trashed.name] = replace(trashed, metadata=replace(trashed.metadata, deletion_timestamp="now"))
+
+    def volume(self, name: str, layout: str, size: str = "16Mi") -> PersistentVolume:
+        annotations = {
+            local.PROVISIONED_BY: local.PROVISIONER,
+            local.SIZE: local.WATCHED if layout == "directory" else local.RESERVED,
+        }
+        spec = {
+            "hostPath" if layout == "shared" else "local": {"path": str(self.parent / name)},
+            "capacity": {"storage": size},
+            "persistentVolumeReclaimPolicy": "Delete",
+            "volumeMode": "Block" if layout == "block" else "Filesystem",
+        }
+        return PersistentVolume.from_dict(
+            {"metadata": {"name": name, "uid": name, "annotations": annotations}, "spec": spec}
+        )
+
+    def file_in(self, volume: PersistentVolume) -> Path:
+        if shared.is_shared(volume):
+            return shared.prepare(volume, provisioned.path_of(volume)) / "rows"
+        place = provisioned.prepare(volume, self.notes)
+        return place if provisioned.is_block(volume) else place / "rows"
+
+    def deleted(self, name: str, layout: str = "directory") -> TrashedVolume:
+        """A volume with 10 MiB of data. The order of the names is the order of deletion."""
+        volume = self.volume(name, layout)
+        self.file_in(volume).write_bytes(b"x" * 10 * MIB)
+        volume.metadata.annotations[local.LAYOUT] = health.observe(volume, self.notes).layout
+        metadata = {"name": name, "uid": name, "creationTimestamp": name, "finalizers": [local.FINALIZER]}
+        return TrashedVolume.from_dict({"metadata": metadata, "spec": {"volumeUID": name, "volume": volume.to_dict()}})
+
+    def leave_free(self, mebibytes: int) -> None:
+        (self.parent / "other").write_bytes(b"x" * (free(self.parent) - mebibytes * MIB))
+
+    def names(self) -> list[str]:
+        return sorted(path.name for path in self.parent.glob("pvc-*"))
+
+    def reasons(self) -> list[str]:
+        return [call.args[0] for call in self.events.node.call_args_list]
+
+
+@pytest.fixture
+async def host(disk: Disk) -> AsyncIterator[Host]:
+    host = Host(disk)
+    task = asyncio.create_task(host.trash.run())
+    yield host
+    task.cancel()
+    with suppress(asyncio.CancelledError):
+        await task
+    for image in host.parent.glob("*.img"):
+        diskimage.detach(image)
+
+
+def restored(trashed: TrashedVolume) -> PersistentVolume:
+    volume = PersistentVolume.from_dict(trashed.spec.volume)
+    annotations = volume.metadata.annotations | {RESTORED_FROM: volume.uid}
+    return replace(volume, metadata=replace(volume.metadata, uid="restored", annotations=annotations))
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+async def test_restored_data_is_whole_and_safe_from_an_outdated_record(host: Host, layout: str) -> None:
+    trashed = host.deleted("pvc-1", layout)
+    assert trashfiles.release(trashed, host.notes)
+    assert not (host.parent / "pvc-1").is_mount()
+    file = host.file_in(restored(trashed))
+    assert not trashfiles.erase_unconfirmed(trashed)
+    health.observe(restored(trashed), host.notes)
+    assert "newer" in trashfiles.erase(trashed, host.notes)
+    assert file.read_bytes().count(b"x") == 10 * MIB
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+async def test_erased_data_leaves_no_files_and_never_comes_back_empty(host: Host, layout: str) -> None:
+    trashed = host.deleted("pvc-1", layout)
+    assert trashfiles.erase(trashed, host.notes) == ""
+    assert list(host.parent.iterdir()) == []
+    with pytest.raises(ConfigError, match="is missing"):
+        host.file_in(restored(trashed))
+
+
+async def test_erasing_on_an_unmounted_disk_is_reported(host: Host) -> None:
+    trashed = host.deleted("pvc-1")
+    mounts.unmount(host.parent)
+    assert "not mounted" in trashfiles.erase(trashed, host.notes)
+
+
+@pytest.mark.parametrize(("layout", "connected"), [("directory", True), ("directory", False), ("shared", True)])
+async def test_a_low_disk_loses_only_its_oldest_volume(host: Host, layout: str, connected: bool) -> None:
+    host.trashed |= {name: host.deleted(name, layout) for name in ("pvc-2", "pvc-1", "pvc-3")}
+    host.connected = connected
+    host.leave_free(20)
+    await until(host.reasons, "an event")
+    host.connected = True
+    await until(lambda: "pvc-1" not in host.trashed, "the record is gone")
+    assert (host.names(), host.reasons()) == (["pvc-2", "pvc-3"], ["TrashErasedEarly"])
+
+
+async def test_shared_data_is_not_erased_without_the_control_plane(host: Host) -> None:
+    host.trashed["pvc-1"], host.connected = host.deleted("pvc-1", "shared"), False
+    host.leave_free(0)
+    await until(host.reasons, "an event")
+    assert (host.names(), host.reasons()) == (["pvc-1"], ["TrashFailed"])
+
+
+async def test_evictions_wait_until_the_trash_is_empty(host: Host) -> None:
+    host.trashed["pvc-1"] = host.deleted("pvc-1")
+    host.leave_free(0)
+    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev), "evictions may begin")
+    assert host.names() == []
+
+
+async def test_a_reservation_gets_space_unless_it_can_never_fit(host: Host) -> None:
+    host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2")}
+    for name, size in (("huge", "1Gi"), ("fits", "85Mi")):
+        host.volumes[name] = host.volume(name, "block", size)
+        with pytest.raises(OSError, match="MiB more"):
+            host.file_in(host.volumes[name])
+    await until(host.reasons, "an event")
+    assert host.file_in(host.volumes["fits"]).exists()
+    assert host.names() == ["pvc-2"]
+
+
+async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    trashed = host.deleted("pvc-1")
+    with monkeypatch.context() as patch:
+        patch.setattr(staging, "remove", Mock(side_effect=InterruptedError))
+        with pytest.raises(InterruptedError):
+            trashfiles.erase_unconfirmed(trashed)
+    assert provisioned.is_missing(restored(trashed), host.notes)
+    host.trashed["pvc-1"] = trashed
+    await until(lambda: not host.trashed, "the record is gone")
+    assert list(host.parent.iterdir()) == []

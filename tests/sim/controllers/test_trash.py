@@ -1,0 +1,195 @@
+"""The trash for volumes in whole clusters: what goes there, who gets it back, and when it is erased."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+from collections.abc import Awaitable
+from typing import Any
+
+import pytest
+
+from steersman import ApiError
+from steersman._shared.localvolumes import LAYOUT
+from steersman._shared.trash import ERASING, PERIOD, TRASHED, TrashedVolume
+from steersman._volumes import listing, recovery, trash
+from steersman._volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from tests.sim.controllers.test_volumes import CLAIM, claim, nodes, pod, storage_class
+
+SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
+
+
+@pytest.fixture(autouse=True)
+def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recovery, "POLL_S", 0)
+
+
+def namespace(name: str, annotations: dict[str, str] | None = None) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "annotations": annotations or {}}}
+
+
+async def bound_volume(world: Any, period: str | None = "72h", **class_fields: Any) -> str:
+    """Create the claim shop/data with a volume on n1, and return the volume's name."""
+    await nodes(world, "n1")
+    await world.apply(namespace("kube-system", {PERIOD: period} if period else {}), namespace("shop"))
+    await world.apply(storage_class(**class_fields))
+    return await provision(world)
+
+
+async def provision(world: Any) -> str:
+    metadata = {"name": "data", "namespace": "shop", "annotations": {"volume.kubernetes.io/selected-node": "n1"}}
+    await world.client.create(claim() | {"metadata": metadata})
+    await world.fixpoint()
+    return (await world.client.get(CLAIMS, "data", "shop"))["spec"]["volumeName"]
+
+
+async def delete(world: Any, kind: str = CLAIMS, name: str = "data") -> None:
+    await world.client.delete(kind, name, "shop" if kind == CLAIMS else None)
+    await world.fixpoint()
+
+
+async def request(world: Any, volume: str, name: str = "data", place: str = "shop", **spec: Any) -> None:
+    await world.client.create(claim(volumeName=volume, **spec) | {"metadata": {"name": name, "namespace": place}})
+
+
+async def states(world: Any) -> list[str]:
+    return [trashed.state for trashed in await world.client.list(TrashedVolume)]
+
+
+async def phases(world: Any, place: str = "shop") -> list[str]:
+    await world.fixpoint()
+    return sorted(document["status"]["phase"] for document in await world.client.list(CLAIMS, place))
+
+
+async def finish(world: Any, command: Awaitable[Any]) -> Any:
+    task = asyncio.ensure_future(command)
+    while not task.done():
+        await world.fixpoint()
+    return task.result()
+
+
+@pytest.mark.parametrize("first", [CLAIMS, VOLUMES])
+async def test_a_deleted_volume_comes_back_only_for_a_claim_that_names_it(world: Any, first: str) -> None:
+    name = await bound_volume(world, mountOptions=["noatime"])
+    before = await world.client.get(VOLUMES, name)
+    if first == VOLUMES:
+        await delete(world, VOLUMES, name)
+    await delete(world)
+    assert not list(await world.client.list(VOLUMES))
+    assert await provision(world) != name
+    (trashed,) = await listing.list_trash(world.client)
+    with pytest.raises(VolumeError, match="already exists"):
+        await trash.restore(world.client, trashed, "", "")
+
+    assert await finish(world, trash.restore(world.client, trashed, "", "old")) == "shop/old"
+
+    after = await world.client.get(VOLUMES, name)
+    assert after["spec"] | {"claimRef": None} == before["spec"] | {"claimRef": None}
+    assert after["metadata"]["annotations"][LAYOUT], "it must not start empty, though its node never reported data"
+    assert await states(world) == []
+
+
+@pytest.mark.parametrize(
+    ("of_cluster", "of_class", "expected"), [(None, None, []), (None, "1h", [TRASHED]), ("72h", "0", [])]
+)
+async def test_a_class_overrides_the_period(world: Any, of_cluster: str, of_class: str, expected: list[str]) -> None:
+    await bound_volume(world, of_cluster)
+    with pytest.raises(ApiError, match="such as 72h"):
+        await world.client.patch("storageclasses", "local", {"metadata": {"annotations": {PERIOD: "3d"}}})
+    await world.client.patch("storageclasses", "local", {"metadata": {"annotations": {PERIOD: of_class}}})
+    await delete(world)
+    assert await states(world) == expected
+    assert not list(await world.client.list(VOLUMES))
+
+
+async def test_ephemeral_volumes_bypass_the_trash(world: Any) -> None:
+    await bound_volume(world)
+    await world.apply(pod("job", {"ephemeral": {"volumeClaimTemplate": {"spec": CLAIM}}}))
+    assert await phases(world, "default") == ["Bound"]
+    await world.client.delete("pods", "job", "default", grace=0)
+    assert await phases(world, "default") == []
+    assert await states(world) == []
+
+
+async def test_other_namespaces_and_smaller_claims_get_nothing(world: Any) -> None:
+    name = await bound_volume(world)
+    await delete(world)
+    await request(world, name, place="default")
+    await request(world, name, resources={"requests": {"storage": "1Mi"}})
+    assert await phases(world, "default") == await phases(world) == ["Pending"]
+    assert any("not in the trash" in event["message"] for event in await world.client.list("events", "default"))
+
+
+async def test_a_new_namespace_of_the_same_name_needs_an_administrator(world: Any) -> None:
+    name = await bound_volume(world)
+    await delete(world, "namespaces", "shop")
+    await world.advance(6, step=2)
+    await world.client.create(namespace("shop"))
+    await request(world, name)
+    assert await phases(world) == ["Pending"]
+    (trashed,) = await listing.list_trash(world.client)
+    with pytest.raises(VolumeError, match="earlier namespace"):
+        await trash.restore(world.client, trashed, "", "")
+    await finish(world, trash.restore(world.client, trashed, "shop", ""))
+    assert await phases(world) == ["Bound"]
+
+
+async def test_a_volume_expires_after_its_period_and_not_by_a_clock_jump(world: Any) -> None:
+    name = await bound_volume(world, "20s")
+    await delete(world)
+    world.clock._now += dt.timedelta(days=30)
+    await nodes(world, "n2")  # makes the controller look again
+    await world.advance(10, step=2)
+    assert await states(world) == [TRASHED]
+    await world.advance(12, step=2)
+    assert await states(world) == [ERASING]
+    await request(world, name)
+    assert await phases(world) == ["Pending"]
+
+
+@pytest.mark.parametrize(("fields", "erasers"), [({}, []), (SHARED, ["n2"])])
+async def test_erasing_does_not_wait_for_a_removed_node(world: Any, fields: dict[str, Any], erasers: list[str]) -> None:
+    name = await bound_volume(world, **fields)
+    await nodes(world, "n2")
+    await delete(world, "nodes", "n1")
+    await delete(world)
+    assert await states(world) == [TRASHED], "the node may join again"
+    await delete(world, "trashedvolumes", name)
+    assert [trashed.spec.node for trashed in await world.client.list(TrashedVolume)] == erasers
+
+
+async def rounds(world: Any, count: int) -> None:
+    """Let the controllers work for `count` rounds, one controller in each."""
+    for _ in range(count):
+        await world.turn()
+        for runtime in world.controllers.runtimes:
+            if await runtime.round():
+                break
+
+
+async def test_a_restore_may_begin_or_be_abandoned_at_any_step(world: Any) -> None:
+    name = await bound_volume(world)
+    for step in range(12):
+        await world.client.delete(CLAIMS, f"data{step or ''}", "shop")
+        await rounds(world, step)
+        await request(world, name, "abandoned")
+        await rounds(world, 6)
+        await delete(world, name="abandoned")
+        assert await states(world) == [TRASHED]
+        await request(world, name, f"data{step + 1}")
+        assert (await phases(world), await states(world)) == (["Bound"], [])
+
+
+async def test_of_a_restore_and_an_erasure_exactly_one_wins(simulation: Any) -> None:
+    outcomes = set()
+    for step in range(5):
+        async with simulation() as world:
+            name = await bound_volume(world)
+            await delete(world)
+            seen = await world.client.get(TrashedVolume, name)
+            await request(world, name)
+            await rounds(world, step * 2)
+            erasure = world.client.delete_request(TrashedVolume, name, revision=seen.metadata.revision)
+            (result,) = await world.client.batch([erasure])
+            outcomes.add((result.error is None, *await phases(world), *await states(world)))
+    assert outcomes == {(True, "Pending", ERASING), (False, "Bound")}
