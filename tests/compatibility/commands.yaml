@@ -2130,6 +2130,15 @@ steer volume move --output: {takes: choice, choices: [text, json], default: text
 steer volume move --to: {takes: text}
 steer volume move -o: {takes: choice, choices: [text, json], default: text}
 steer volume move <1>: {takes: text, values: -1}
+steer volume restore: {does: command}
+steer volume restore --claim: {takes: text}
+steer volume restore --output: {takes: choice, choices: [text, json], default: text}
+steer volume restore -o: {takes: choice, choices: [text, json], default: text}
+steer volume restore <1>: {takes: text, required: true}
+steer volume trash: {does: command}
+steer volume trash --output: {takes: choice, choices: [text, json], default: text}
+steer volume trash --period: {takes: text}
+steer volume trash -o: {takes: choice, choices: [text, json], default: text}
 steer wait: {does: command}
 steer wait --all: {takes: nothing}
 steer wait --all-namespaces: {takes: nothing}

@@ -123,6 +123,7 @@ steersman.v1.AgentMessage.hello: 1 steersman.v1.Hello
 steersman.v1.AgentMessage.local_volume: 10 steersman.v1.LocalVolume
 steersman.v1.AgentMessage.samples: 4 steersman.v1.ResourceSamples
 steersman.v1.AgentMessage.status: 3 steersman.v1.StatusReport
+steersman.v1.AgentMessage.trash_erasure: 11 steersman.v1.TrashErasure
 steersman.v1.AnnounceRequest.grpc_address: 2 string
 steersman.v1.AnnounceRequest.name: 1 string
 steersman.v1.AnnounceRequest.rest_address: 3 string
@@ -668,6 +669,9 @@ steersman.v1.TerminalSize.width: 1 uint32
 steersman.v1.TraceRequest.change: 1 steersman.v1.ChangeName
 steersman.v1.TraceResponse.json: 1 bytes
 steersman.v1.TransferLeaderRequest.member: 1 string
+steersman.v1.TrashErasure.erased: 3 bool
+steersman.v1.TrashErasure.name: 1 string
+steersman.v1.TrashErasure.revision: 2 int64
 steersman.v1.Type.api_version: 1 string
 steersman.v1.Type.kind: 2 string
 steersman.v1.Type.resource: 3 string

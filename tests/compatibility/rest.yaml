@@ -166,6 +166,9 @@
 /apis/storage.k8s.io/v1/volumeattachments: {kind: VolumeAttachment, namespaced: false, verbs: [create, delete, deletecollection, get, list, patch, update, watch]}
 /apis/storage.k8s.io/v1/volumeattachments/status: {kind: VolumeAttachment, namespaced: false, verbs: [get, patch, update]}
 /apis/storage.k8s.io/v1/volumeattributesclasses: {kind: VolumeAttributesClass, namespaced: false, verbs: [create, delete, deletecollection, get, list, patch, update, watch], short: [vac]}
+/apis/storage.steersman.io: {is: path}
+/apis/storage.steersman.io/v1: {is: path}
+/apis/storage.steersman.io/v1/trashedvolumes: {kind: TrashedVolume, namespaced: false, verbs: [create, delete, deletecollection, get, list, patch, update, watch]}
 /apis/storagemigration.k8s.io: {is: path}
 /apis/storagemigration.k8s.io/v1: {is: path}
 /apis/storagemigration.k8s.io/v1/storageversionmigrations: {kind: StorageVersionMigration, namespaced: false, verbs: [create, delete, deletecollection, get, list, patch, update, watch]}

@@ -114,6 +114,7 @@ class VolumeFaults:
         self.lab.client.delete(Pod, "kept", self.namespace, grace=0)
         eventually(lambda: volume["metadata"]["name"] not in [v["metadata"]["name"] for v in self.volumes()], "it goes")
         path = volume["spec"]["local"]["path"]
+        self.lab.steer("volume", "delete", volume["metadata"]["name"], "--yes")  # from the trash
         assert self.lab.on(self.node, f"ls -d {path} {path}.img", check=False) == ""
 
     def volumes(self) -> list[Document]:

@@ -100,7 +100,13 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> tuple[str, str]
     if volume is None:
         if not view.is_missing(PersistentVolume, "", name):
             return None
-        return f"{cause}, which does not exist", f"if that volume was deleted, its data is gone: {restore}"
+        return (
+            f"{cause}, which does not exist",
+            (
+                f"if `steer volume list` shows it in the trash, run `steer volume restore {name}`. "
+                f"Otherwise its data is gone: {restore}"
+            ),
+        )
     owner = volume.spec.claim_ref
     if owner is None or owner.uid in ("", claim.uid) or (owner.namespace, owner.name) != (claim.namespace, claim.name):
         return None

@@ -10,7 +10,7 @@ from control.registry import IGNORE, JSON, REGISTRY, apply_patch
 from control.registry.kinds.events import EVENTS
 from tests.apiserver.skeletons import RECORDED, added_by_steersman, differing_fields, skeletons
 
-STORED_KINDS = [resource for resource in REGISTRY.resources if not resource.virtual]
+STORED_KINDS = [resource for resource in REGISTRY.resources if not resource.virtual and not resource.is_custom]
 
 
 def event(name: str = "a", **fields: Any) -> bytes:
