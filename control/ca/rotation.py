@@ -35,6 +35,8 @@ def rotate(step: Step, folder: Path, copies: Sequence[Path], clock: Clock, *, fo
     """Take a step in `folder`, and copy the result to members' directories. Raises CertificateError."""
     pki = PkiFolder(folder)
     authority = pki.authority(clock)
+    for copy in copies:
+        _check_copy(step, pki, PkiFolder(copy), clock)
     try:
         match step:
             case "start":
@@ -47,6 +49,24 @@ def rotate(step: Step, folder: Path, copies: Sequence[Path], clock: Clock, *, fo
             _copy(pki, PkiFolder(copy))
     except OSError as error:
         raise CertificateError(f"cannot write {error.filename}: {error.strerror}") from None
+
+
+def _check_copy(step: Step, source: PkiFolder, copy: PkiFolder, clock: Clock) -> None:
+    """Refuse to overwrite another cluster's CA, or to let a member skip a step that was interrupted."""
+    if _identity_line(copy) != _identity_line(source):
+        raise CertificateError(f"{copy.path} has the CA of a different cluster than {source.path}: check --copy-to")
+    last_step = _last_step(source, clock)
+    if step != last_step and _last_step(copy, clock) != last_step:
+        raise CertificateError(
+            f"{copy.path} has missed the step `{last_step}`: repeat that step with --copy-to, and restart the members"
+        )
+
+
+def _last_step(pki: PkiFolder, clock: Clock) -> Step:
+    authority = pki.authority(clock)
+    if len(authority.trusted) == 1:
+        return "finish"
+    return "switch" if _has_switched(pki, authority) else "start"
 
 
 def _has_switched(pki: PkiFolder, authority: CertificateAuthority) -> bool:
@@ -83,8 +103,12 @@ def _switch(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> No
         raise CertificateError("no rotation is under way: begin with the step `start`")
     if not _has_switched(pki, authority):
         files.replace(pki.ca_key, pem_blocks(pki.read(pki.rotation_keys))[-1], like=pki.ca_key.stat())
+    _renew_administrator(pki, clock)
+
+
+def _renew_administrator(pki: PkiFolder, clock: Clock) -> None:
     administrator = pki.path / "admin.crt"
-    if administrator.exists():
+    if administrator.exists() and not pki.authority(clock).is_signer_of(pki.read(administrator)):
         files.renew_user(administrator, pki.path, clock)
 
 
@@ -98,6 +122,7 @@ def _finish(pki: PkiFolder, authority: CertificateAuthority, clock: Clock, *, fo
                 f"pods may still have service account tokens from before the switch: wait until {earliest:%H:%M} UTC, "
                 "or add --force to invalidate those tokens"
             )
+        _renew_administrator(pki, clock)  # in case `switch` was interrupted
         files.replace(pki.ca_certificate, _identity_line(pki) + authority.signer_pem, like=pki.ca_certificate.stat())
     pki.rotation_keys.unlink(missing_ok=True)
 

@@ -52,6 +52,24 @@ def test_members_of_neighbouring_steps_accept_each_other_and_the_old_ca_ends(ca:
         service_account_keys.load(ahead.path).verified(old_token)
 
 
+def test_another_clusters_keys_are_never_overwritten(ca: Path) -> None:
+    other = ca.parent / "other"
+    files.create_ca(other, CLOCK)
+    before = {file: file.read_bytes() for file in ca.parent.glob("*/*")}
+    with pytest.raises(CertificateError, match="has the CA of a different cluster"):
+        rotate("start", ca, [other], CLOCK)
+    assert {file: file.read_bytes() for file in ca.parent.glob("*/*")} == before
+
+
+def test_finish_renews_the_administrators_certificate_if_switch_did_not_get_that_far(ca: Path) -> None:
+    old = (ca / "admin.crt").read_bytes()
+    rotate("start", ca, [], CLOCK)
+    rotate("switch", ca, [], CLOCK)
+    (ca / "admin.crt").write_bytes(old)
+    rotate("finish", ca, [], CLOCK, force=True)
+    assert PkiFolder(ca).authority(CLOCK).is_signer_of((ca / "admin.crt").read_bytes())
+
+
 def test_steps_out_of_order_or_too_early_are_refused(ca: Path) -> None:
     with pytest.raises(CertificateError, match="begin with the step `start`"):
         rotate("switch", ca, [], CLOCK)
