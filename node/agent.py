@@ -27,6 +27,7 @@ import grpc.aio
 import msgspec
 
 from node.config import AgentConfig
+from node.controlplane.homecluster import HomeCluster
 from node.controlplane.leader import Connect
 from node.controlplane.session import ControlPlane, Lease
 from node.devices import servers as device_servers
@@ -70,6 +71,8 @@ class Agent:
         control = ControlPlane(members, connect, Lease(0.0, -math.inf), metrics, clock, entropy, sleep)
         self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep)
         control.on_revoked = self._revoked
+        self._home = HomeCluster(config.data_dir)
+        control.check_cluster = partial(self._home.accept, config.name)
         self._early_exits: AsyncIterator[RuntimeEvent] | None = None
 
     # --- startup and shutdown ---
@@ -210,6 +213,7 @@ class Agent:
             node_name=self.parts.config.name,
             node_json=msgspec.json.encode(self.parts.status.node_document()),
             agent_version=VERSION,
+            cluster_uid=self._home.uid,
         )
 
     async def welcomed(self, welcome: node_pb2.Welcome) -> None:

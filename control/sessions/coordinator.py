@@ -305,6 +305,7 @@ class Coordinator:
             cluster_domain=settings.cluster_domain,
             members=presence.known_members,
             fences_on_request=True,
+            cluster_uid=settings.cluster_uid,
             ca_pem=settings.ca_pem,
             confine_by_default=settings.confine_by_default,
             protection=node_pb2.PodNetworkProtection(

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from dataclasses import replace
 from typing import Any, Final, NamedTuple, Protocol
 
 import grpc.aio
@@ -22,6 +23,7 @@ from control.ca.node_keys import NodeKeys
 from control.ca.tokens import JoinTokens
 from control.ca.users import UserRecords
 from control.duplex import Duplex
+from control.events import EventRecorder
 from control.identity import Caller
 from control.pacing import PacedDuplex
 from control.rpc import CallerResolver
@@ -33,6 +35,7 @@ from control.sessions.feed import Feeds
 from control.sessions.follower import key_prefix
 from control.sessions.gateway import Gateway, SharedGateway
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.identity import ClusterIdentity
 from control.sessions.lease import ADAPT_PERIOD_S, NodeLease
 from control.sessions.relay.client import RelayClient, ask
 from control.sessions.relay.server import Relays
@@ -156,6 +159,8 @@ class SessionService:
         self._term: _Term | None = None
         self._gateway = SharedGateway(client, store, entropy)
         self._serves_as_follower = False
+        self._events = EventRecorder(client, "node-sessions", clock)
+        self.identity = ClusterIdentity(store, self._events)
         self.bootstrap = Bootstrap(
             authority,
             tokens,
@@ -193,7 +198,7 @@ class SessionService:
                 writer,
                 self.heartbeats,
                 self.lease,
-                self.settings,
+                replace(self.settings, cluster_uid=self.identity.uid()),
                 self._cluster.member_addresses,
                 self._cluster.member_address,
                 self.take_samples,
@@ -206,7 +211,7 @@ class SessionService:
                     group.create_task(gateway.watch())
                     await feeds.synced()
                     await self._update_settings(coordinator)
-                    for part in (writer, writer.drivers, writer.local_volumes):
+                    for part in (writer, writer.drivers, writer.local_volumes, self._events):
                         group.create_task(part.run())
                     for publish in publishers:
                         group.create_task(publish(feeds))

@@ -18,6 +18,7 @@ class SessionSettings:
     allowed_sources: the CIDRs that may send into the pod network besides the nodes.
     key_rotation_s: the age at which a node replaces its WireGuard key.
     followers_from: the number of nodes from which this member serves sessions while it is a follower.
+    cluster_uid: see `identity`. The leader sets it from the store.
     """
 
     lease_s: float = 8.0
@@ -32,3 +33,4 @@ class SessionSettings:
     encrypt_pod_traffic: bool = False
     key_rotation_s: float = 86400.0
     followers_from: int = 100
+    cluster_uid: str = ""

@@ -62,6 +62,7 @@ class IdentityFile:
     """The identity on disk, readable by root only, replaced whole."""
 
     def __init__(self, data_dir: Path) -> None:
+        self.data_dir = data_dir
         self._path = data_dir / "identity.json"
 
     def load(self) -> Identity | None:

@@ -23,6 +23,7 @@ import grpc.aio
 
 from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile, JoinError
+from node.controlplane.homecluster import HomeCluster
 from node.controlplane.session import ControlPlane
 from node.metrics import NodeMetrics
 from node.runtime.images.clusterimages import client_tls
@@ -80,6 +81,7 @@ class Enrolment:
             await self._obtain("it has no certificate yet")
         elif not credentials.is_of_cluster(stored, ca_hash):
             await self._obtain("its certificate belongs to a different cluster")
+            HomeCluster(self._files.data_dir).forget()
         else:
             self.identity = stored
             if credentials.life(stored.certificate)[1] <= self._clock.now():

@@ -34,6 +34,7 @@ from node.controlplane.fencing import Terms
 from node.controlplane.leader import Connect, Search
 from node.metrics import NodeMetrics
 from steersman._shared.cancellation import is_cancelled
+from steersman._shared.clusteridentity import FOREIGN_CLUSTER
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
@@ -44,6 +45,7 @@ LEADER_KEY = "steersman-leader"
 LATE_SHARE = 0.75  # of the time between two heartbeats: an agent that wakes so much too late was not listening
 SILENT_HEARTBEATS = 5.0  # unacknowledged ones after which a session is given up
 SILENT_SHARE = 0.625  # of the lease after which it is given up anyway: another must begin in the rest
+FOREIGN_LOG_PERIOD_S = 60.0  # the error about a different cluster is repeated, so that it stays at the end of the log
 WELCOME_TIMEOUT_S = 15.0  # a leader that all agents connect to at once needs time
 
 
@@ -119,6 +121,7 @@ class ControlPlane:
 
     Attributes:
         on_members: called with the current members' addresses, to save them.
+        check_cluster: called with the cluster UID of a Welcome before anything else is used. Raises ApiError.
         on_revoked: called when a member refuses the node's certificate, which happens after the Node is deleted.
         revoked: whether that has happened since the last session.
         ca_pem: the CAs that the leader trusts; empty if it has not said.
@@ -137,6 +140,7 @@ class ControlPlane:
     ) -> None:
         self.members = list(members)
         self.on_members: Callable[[Sequence[str]], None] = lambda _: None
+        self.check_cluster: Callable[[str], None] = lambda _: None
         self.on_revoked: Callable[[], None] = lambda: None
         self.ca_pem = b""
         self.revoked = False
@@ -155,6 +159,7 @@ class ControlPlane:
         self._last_message = -math.inf  # when the leader last sent anything
         self._period_s = 1.0  # between two heartbeats
         self._sequence = 0
+        self._foreign_logged_at = -math.inf
 
     def send(self, message: node_pb2.AgentMessage) -> bool:
         """Send in the present session; False when there is none."""
@@ -219,6 +224,7 @@ class ControlPlane:
                 await _raise_status(call)
                 return False, "", "the member closed the session without a response", 0.0
             welcome = first.welcome
+            self.check_cluster(welcome.cluster_uid)
             self.lease.lease_s, self.lease.everyone = welcome.lease_seconds, not welcome.fences_on_request
             self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
@@ -241,10 +247,11 @@ class ControlPlane:
             trailing = error.trailing_metadata() or ()
             leader = next((str(value) for key, value in trailing if key == LEADER_KEY), "")
             refused = ApiError.from_rpc(error)
-            if refused.reason == "Unauthorized" and not self.revoked:
-                self.revoked = True
-                self.on_revoked()
+            self._refused(target, refused)
             return welcomed, leader, refused.message, float(refused.retry_after)
+        except ApiError as error:
+            self._refused(target, error)
+            return welcomed, "", error.message, 0.0
         except TimeoutError as error:
             return welcomed, "", str(error) or "timed out waiting for the member to accept the session", 0.0
         else:
@@ -261,6 +268,15 @@ class ControlPlane:
             await asyncio.gather(*tasks, return_exceptions=True)
             if welcomed:
                 handler.disconnected()
+
+    def _refused(self, target: str, error: ApiError) -> None:
+        now = self._clock.monotonic()
+        if error.reason == "Unauthorized" and not self.revoked:
+            self.revoked = True
+            self.on_revoked()
+        elif error.reason == FOREIGN_CLUSTER and now - self._foreign_logged_at >= FOREIGN_LOG_PERIOD_S:
+            self._foreign_logged_at = now
+            log.error("ignoring the control plane at %s: %s", target, error)
 
     async def _heartbeats(self, outbox: Outbox) -> None:
         """Send heartbeats; TimeoutError when the leader says nothing for too long."""

@@ -95,7 +95,6 @@ class FakePodNetwork:
         self.policies = policies
 
     async def stop(self) -> None:
-        self._following.cancel()
         return
 
 
@@ -110,16 +109,20 @@ class Plane:
         create_member(root / "pki", root / "ca", "control-1", ["127.0.0.1"], self.clock)
         create_user(root / "users", root / "ca", "admin", ["system:masters"], self.clock)
         self.users = root / "users"
-        self.store = LocalStore(self.clock)
-        context = ApiContext(self.store, Leadership("control-1", alone=True), self.clock, self.entropy)
-        self.handlers = Handlers(context)
-        self.client = AsyncClient(LocalTransport(self.handlers, member("control-1")), actor="test")
-        self.tokens = JoinTokens(self.store, self.clock, self.entropy)
-        self.heartbeats = Heartbeats(self.clock)
+        self.use_store(None)
         self.port = free_run(3)  # agents find the port to join at two above it
         self.address = f"127.0.0.1:{self.port}"
         self.leader = ""
         self.leading: asyncio.Task[None] | None = None
+
+    def use_store(self, store: LocalStore | None, api_clock: Any = None) -> None:
+        """Serve this store, or an empty one, from the next `start` on."""
+        self.store = store or LocalStore(self.clock)
+        context = ApiContext(self.store, Leadership("control-1", alone=True), api_clock or self.clock, self.entropy)
+        self.handlers = Handlers(context)
+        self.client = AsyncClient(LocalTransport(self.handlers, member("control-1")), actor="test")
+        self.tokens = JoinTokens(self.store, self.clock, self.entropy)
+        self.heartbeats = Heartbeats(self.clock)
 
     def leader_address(self) -> str:
         return self.leader
@@ -137,7 +140,8 @@ class Plane:
         require(ClusterAuthorizer(self.store), caller, Access(verb, "", resource, namespace, name, subresource))
 
     async def start(self) -> None:
-        await self.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
+        for name in ("default", "kube-system"):
+            await self.client.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}, check=True)
         self.revocations = Revocations(self.store, Leadership("control-1", alone=True))
         self._following = asyncio.ensure_future(self.revocations.follow())
         self.sessions = SessionService(
@@ -171,6 +175,7 @@ class Plane:
         await asyncio.gather(self.leading, return_exceptions=True)
 
     async def stop(self) -> None:
+        self._following.cancel()
         await self.resign()
         await self.server.stop(0.1)
         await self.bootstrap.stop(0.1)

@@ -1,0 +1,42 @@
+"""Remembers which cluster the node belongs to. `control/sessions/identity.py` explains why.
+
+The record is separate from `identity.json`, so that getting a new certificate does not move the node to another cluster.
+"""
+
+from __future__ import annotations
+
+import logging
+from pathlib import Path
+
+from steersman._shared.clusteridentity import foreign_cluster
+from steersman._shared.files import write_atomically
+
+log = logging.getLogger(__name__)
+
+
+class HomeCluster:
+    """The cluster of the node's first session. `uid` is empty until then."""
+
+    def __init__(self, data_dir: Path) -> None:
+        self._path = data_dir / "cluster-uid"
+        self.uid = self._path.read_text(errors="replace").strip() if self._path.exists() else ""
+        self._is_saved = bool(self.uid)
+
+    def accept(self, node: str, uid: str) -> None:
+        """Check and record the UID in a Welcome. Older leaders send none. Raises ApiError for a different cluster."""
+        if not uid:
+            return
+        if self.uid not in ("", uid):
+            raise foreign_cluster(node, self.uid, uid)
+        self.uid = uid
+        if not self._is_saved:
+            try:
+                write_atomically(self._path, f"{uid}\n", durable=True)
+                self._is_saved = True
+            except OSError as error:
+                log.warning("cannot save the cluster's UID, will retry in the next session: %s", error)
+
+    def forget(self) -> None:
+        """Let the node belong to the next cluster that it meets. Raises OSError."""
+        self._path.unlink(missing_ok=True)
+        self.uid, self._is_saved = "", False
