@@ -210,7 +210,13 @@ class Parts:
         self.csi.on_drivers_changed = partial(workers.surroundings_changed, Difference(volumes=True))
         self.fencer = Fencer(self.control.lease, workers, self.checkpoint, facts.boot_id, self.clock, self.sleep)
         self.volume_monitor = VolumeMonitor(
-            self.assignments.volumes, self.volumes.made, self.control.send, workers.restart_users, in_thread, self.sleep
+            self.config.name,
+            self.assignments.volumes,
+            self.volumes.made,
+            self.control.send,
+            workers.restart_users,
+            in_thread,
+            self.sleep,
         )
 
     def _build_reclaiming(self) -> None:

@@ -59,7 +59,7 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
         spec = getattr(volume, source)
         return plugins[source], VolumeUse(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
     found = volume_of(pod, volume, around)
-    if around.node and (places := _places(found)) is not None and around.node not in places:
+    if around.node and (places := nodes_of(found)) is not None and around.node not in places:
         raise ConfigError(f'persistentvolume "{found.name}" is on {" and ".join(sorted(places))}, not on {around.node}')
     source = next((name for name in plugins if name in found.spec), "")
     if not source:
@@ -86,7 +86,7 @@ def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolum
     return found
 
 
-def _places(volume: PersistentVolume) -> set[str] | None:
+def nodes_of(volume: PersistentVolume) -> set[str] | None:
     """The nodes that a volume is tied to by name, or None. A pod that names its node bypasses the scheduler."""
     required = (volume.spec.get("nodeAffinity") or {}).get("required") or {}
     found: set[str] = set()

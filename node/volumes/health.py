@@ -18,7 +18,7 @@ from typing import Final
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, inventory, provisioned, shared
+from node.volumes import claims, diskimage, inventory, provisioned, shared
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import RESTORED_FROM
 from steersman.v1 import node_pb2
@@ -95,6 +95,7 @@ class VolumeMonitor:
 
     def __init__(
         self,
+        node: str,
         volumes: Mapping[str, PersistentVolume],
         notes: Path,
         send: Callable[[node_pb2.AgentMessage], object],
@@ -102,6 +103,7 @@ class VolumeMonitor:
         in_thread: InThread,
         sleep: Sleep,
     ) -> None:
+        self._node = node
         self._volumes = volumes
         self._notes = notes
         self._send = send
@@ -145,6 +147,8 @@ class VolumeMonitor:
 
     async def check(self, volume: PersistentVolume) -> None:
         """Report a volume's state if it is news, and repair the volume if it needs it."""
+        if (nodes := claims.nodes_of(volume)) and self._node not in nodes:
+            return  # a pod here waits for a volume that has moved, and the old copy says nothing about it
         self._settled.pop(volume.uid, None)
         try:
             state: VolumeState | None = await self._in_thread(observe, volume, self._notes)

@@ -37,6 +37,8 @@ PROBLEMS: Final = (DATA_MISSING, DISK_FULL, READ_ONLY)
 LOSS_ACCEPTED: Final = "steersman.io/loss-accepted"  # the node may replace missing data with an empty volume, once
 ADOPTED: Final = "steersman.io/adopted"  # the name of the orphaned directory that the volume was created for
 MOVING_TO: Final = "steersman.io/moving-to"  # the node that the data is being copied to; no pod may mount the volume
+COPIED_TO: Final = "steersman.io/copied-to"  # "NODE/ID" of an unfinished move that may have left a copy there
+MOVED_FROM: Final = "steersman.io/moved-from"  # "NODE/UID" of the volume before a move, until the old copy is deleted
 
 SHARED_PATH: Final = "/var/lib/steersman/shared"  # where nodes mount what they share
 

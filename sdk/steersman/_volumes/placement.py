@@ -1,8 +1,4 @@
-"""Moves a local volume to another node. Its claim stays, and so does the name of its PersistentVolume.
-
-The steps are ordered so that a failure at any point loses nothing: pods are kept away from the volume, the data is
-copied and checksummed, the PersistentVolume is pointed to the new node, and only then is the old data deleted.
-"""
+"""Chooses a node for a local volume, and points the volume to it. Moves and restores both use this."""
 
 from __future__ import annotations
 
@@ -12,8 +8,8 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any
 
 from steersman._shared import localvolumes as local
-from steersman._volumes import recovery, transfer
-from steersman._volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, list_volumes
+from steersman._volumes import recovery
+from steersman._volumes.listing import MISSING, Volume
 from steersman._volumes.recovery import VOLUMES, VolumeError
 from steersman._volumes.transfer import Progress
 from steersman.client import AsyncClient
@@ -67,80 +63,62 @@ async def check_unused(client: AsyncClient, volume: Volume) -> None:
 @asynccontextmanager
 async def held(client: AsyncClient, volume: Volume, target: str) -> AsyncIterator[None]:
     """Keep new pods from mounting a volume. The block is to end with `rehome`."""
-    await client.patch(VOLUMES, volume.name, {"metadata": {"annotations": {local.MOVING_TO: target}}})
+
+    async def annotate(value: str | None) -> None:
+        metadata = {"uid": volume.document["metadata"]["uid"], "annotations": {local.MOVING_TO: value}}
+        await client.patch(VOLUMES, volume.name, {"metadata": metadata})
+
     try:
+        await annotate(target)
         if volume.status != MISSING:
             await check_unused(client, volume)
         yield
     except BaseException:
         with suppress(ApiError):
-            await client.patch(VOLUMES, volume.name, {"metadata": {"annotations": {local.MOVING_TO: None}}})
+            await annotate(None)
         raise
 
 
-async def rehome(client: AsyncClient, volume: Volume, node: Node, layout: str, progress: Progress) -> None:
+async def reread(client: AsyncClient, volume: Volume) -> Document:
+    """The current PersistentVolume. Raises VolumeError if another command has moved it, or has begun to."""
+    document: Document = await client.get(VOLUMES, volume.name)
+    before, now = (
+        (metadata["uid"], metadata["annotations"].get(local.COPIED_TO))
+        for metadata in (volume.document["metadata"], document["metadata"])
+    )
+    if now != before:
+        raise VolumeError(f"another command is moving {volume.name}: try again when it has ended")
+    return document
+
+
+async def rehome(
+    client: AsyncClient, volume: Volume, node: Node, layout: str, progress: Progress, moved_from: str = ""
+) -> None:
     """Point a held volume to the node that now has its data. Pods that wait for it on the old node are rescheduled."""
-    document = await client.get(VOLUMES, volume.name)
+    document = await reread(client, volume)
     if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
         raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
     # The object is deleted and created again, and Ctrl-C must not come between these steps.
-    recreating = asyncio.ensure_future(recovery.recreate_on(client, document, node, layout))
+    recreating = asyncio.ensure_future(recovery.recreate_on(client, document, node, layout, moved_from))
     try:
         await asyncio.shield(recreating)
     finally:
         await recreating
+    await reschedule_pods(client, volume, node.name, progress)
+
+
+async def reschedule_pods(client: AsyncClient, volume: Volume, node: str, progress: Progress) -> None:
+    """Delete the pods that wait for a volume anywhere but on its new node, if a controller will replace them."""
     for pod in await _users(client, volume):
-        if pod.spec.node_name == node.name:
+        if pod.spec.node_name == node:
             continue
         if any(owner.controller for owner in pod.metadata.owner_references):
-            with suppress(ApiError):
+            try:
                 await client.delete(Pod, pod.name, pod.namespace, uid=pod.uid)
+            except ApiError as error:
+                if error.reason not in ("NotFound", "Conflict"):
+                    raise
         else:
             progress.warn(
                 f"the pod {pod.key} waits for the volume on {pod.spec.node_name}: delete it and create it again"
             )
-
-
-def check_movable(volume: Volume) -> None:
-    """Raises VolumeError unless the volume's data can be moved."""
-    if volume.status == ORPHANED:
-        raise VolumeError(f"{volume.name} is orphaned: first run `steer volume adopt {volume.name}`, or delete it")
-    if volume.status == MISSING:
-        raise VolumeError(
-            f"the data of {volume.name} is missing: `steer backup restore --claim {volume.claim}` restores it"
-        )
-    if volume.status == TERMINATING:
-        raise VolumeError(f"{volume.name} is being deleted")
-    if not is_provisioned(volume.document):
-        raise VolumeError(f"{volume.name} was not provisioned by the cluster: copy {volume.path} by hand")
-    if not volume.node:
-        raise VolumeError(f"{volume.name} is on shared storage, which all nodes can use")
-
-
-async def move(client: AsyncClient, volume: Volume, target: Node, progress: Progress) -> None:
-    """Move a volume that no pod uses. Raises ApiError, VolumeError."""
-    check_movable(volume)
-    async with held(client, volume, target.name):
-        progress.begin(f"moving {volume.claim or volume.name} from {volume.node} to {target.name}")
-        try:
-            async with transfer.exported(client, volume.node, [volume.document], unused=True) as export:
-                archive = export.next_archive()
-                layout = await transfer.import_volume(
-                    client, target.name, volume.document, archive, progress, overwrite=False
-                )
-        except transfer.NoDataError:
-            if local.LAYOUT in volume.document["metadata"]["annotations"]:
-                raise
-            layout = ""  # it was never used
-        except transfer.DataExistsError as error:
-            raise VolumeError(
-                f"{error}. Delete that copy first: steer volume delete {volume.name} --node {target.name}"
-            ) from None
-        await rehome(client, volume, target, layout, progress)
-    for old in (await list_volumes(client, volume.node)).volumes:
-        if old.status == ORPHANED and old.path == volume.path:
-            progress.begin(f"deleting the old copy on {volume.node}")
-            try:
-                await recovery.delete(client, old)
-            except VolumeError as error:
-                progress.warn(f"the volume was moved, but its old copy is not deleted yet: {error}")

@@ -13,7 +13,8 @@ from typing import Any, Final
 from steersman import quantity
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import PERIOD
-from steersman._volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume
+from steersman._volumes import replacement
+from steersman._volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node
@@ -50,6 +51,11 @@ def select(volumes: Iterable[Volume], name: str, namespace: str, *, orphans_firs
             f'"{name}" matches several volumes: {choices}. Specify the volume name, and --node if necessary'
         )
     return matches[0]
+
+
+def is_named(document: Document, names: Iterable[str], namespace: str) -> bool:
+    """Whether a PersistentVolume or its claim has one of these names."""
+    return any(matching(compare([document], [], {}), name, namespace) for name in names)
 
 
 async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name: str, size: str = "") -> str:
@@ -102,7 +108,8 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
 
 async def delete(client: AsyncClient, volume: Volume) -> None:
     """Delete an unclaimed volume with its data, bypassing the trash. Raises ApiError, VolumeError."""
-    _check_unclaimed(volume, "deleted")
+    if not is_being_erased(volume):
+        _check_unclaimed(volume, "deleted")
     document = volume.document
     if volume.status == ORPHANED:
         document = await _document_for(client, volume)
@@ -119,14 +126,22 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
     async def gone() -> bool:
         return await get_or_none(client, VOLUMES, name) is None
 
-    await until(node_knows, f"{volume.node} has not taken over {name}")
-    if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
-        raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
-    await client.patch(
-        VOLUMES, name, {"metadata": {"annotations": {PERIOD: "0"}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
-    )
-    await _delete_object(client, name)
+    if not document["metadata"].get("deletionTimestamp"):
+        await until(node_knows, f"{volume.node} has not taken over {name}")
+        if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
+            raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
+        await client.patch(
+            VOLUMES,
+            name,
+            {"metadata": {"annotations": {PERIOD: "0"}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}},
+        )
+        await _delete_object(client, name)
     await until(gone, f"{volume.node} has not finished deleting {name}")
+
+
+def is_being_erased(volume: Volume) -> bool:
+    """Whether this is the PersistentVolume that `delete` created for an orphan. `delete` can continue with it."""
+    return volume.claim == f"kube-system/deleting-{PurePosixPath(volume.path).name}"
 
 
 def _check_unclaimed(volume: Volume, verb: str) -> None:
@@ -185,6 +200,9 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
     Raises ApiError, VolumeError.
     """
     if volume.status != MISSING:
+        is_accepted = local.LOSS_ACCEPTED in volume.document.get("metadata", {}).get("annotations", {})
+        if is_accepted and target in ("", volume.node):
+            return volume.node
         raise VolumeError(f"{volume.name} is {volume.status}: its node has not reported its data as missing")
     _check_provisioned(volume)
     nodes = {node.name: node for node in (await client.list(Node)).items}
@@ -192,6 +210,7 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
         if target not in ("", volume.node):
             raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: omit --to")
         annotations = {local.LOSS_ACCEPTED: "true", local.PROBLEM: None, local.PROBLEM_MESSAGE: None}
+        annotations |= {local.COPIED_TO: None, local.MOVED_FROM: None}  # such a copy is no longer redundant
         metadata = {"resourceVersion": volume.document["metadata"]["resourceVersion"], "annotations": annotations}
         await client.patch(VOLUMES, volume.name, {"metadata": metadata})
         return volume.node
@@ -206,7 +225,7 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
     return target
 
 
-async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: str = "") -> None:
+async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: str = "", moved_from: str = "") -> None:
     """Replace a PersistentVolume, whose node affinity cannot change, by one on another node. Its claim stays.
 
     `layout` is how that node stores the volume's data. Without it, the volume starts empty.
@@ -219,12 +238,16 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
         local.PROBLEM,
         local.PROBLEM_MESSAGE,
         local.MOVING_TO,
+        local.COPIED_TO,
+        local.MOVED_FROM,
         local.LOSS_ACCEPTED,
     )
     annotations = {key: value for key, value in old["metadata"]["annotations"].items() if key not in dropped}
     annotations |= {local.SELECTED_NODE: node.name} | (
         {local.LAYOUT: layout} if layout else {local.LOSS_ACCEPTED: "true"}
     )
+    if moved_from:
+        annotations[local.MOVED_FROM] = moved_from
     labels = old["metadata"].get("labels", {})
     new: Document = {
         "apiVersion": "v1",
@@ -232,15 +255,7 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
         "metadata": {"name": name, "labels": labels, "annotations": annotations, "finalizers": [local.FINALIZER]},
         "spec": {**old["spec"], "nodeAffinity": affinity(node)},
     }
-    # Find out about missing permissions or a policy's objection while the old volume still exists.
-    await client.create({**new, "metadata": {**new["metadata"], "name": f"{name}-new"}}, dry_run=True)
-    await client.patch(
-        VOLUMES, name, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}
-    )  # the old node keeps its data
-    await _delete_object(client, name)
-    if await get_or_none(client, VOLUMES, name) is not None:
-        await client.patch(VOLUMES, name, {"metadata": {"finalizers": None}})
-    await client.create(new)
+    await replacement.replace(client, old, new)
 
 
 async def _delete_object(client: AsyncClient, name: str) -> None:

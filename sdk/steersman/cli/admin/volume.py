@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final, TypeVar
 
 import click
 
 from steersman import quantity
 from steersman._shared.trash import PERIOD, SETTINGS_NAMESPACE, TRASHED
-from steersman._volumes import placement, recovery, removal, trash
+from steersman._volumes import moving, placement, recovery, removal, replacement, trash
 from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
 from steersman.cli.common.progress import on_interrupt, transfer_progress
@@ -252,6 +253,8 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     Examples:
       steer volume accept-loss data -n shop --to node-2
     """
+    is_named = partial(recovery.is_named, names=[name], namespace=session.namespace)
+    session.run(lambda client: replacement.resume(client, is_named))
     selected = _select(session, name, "", orphans_first=False)
     node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
@@ -281,6 +284,10 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
     """
     if bool(names) == bool(source):
         raise click.UsageError("name the claims to move, or a node with --from")
+    with transfer_progress() as progress:
+        resumed = _run(session, lambda client: moving.resume(client, names, session.namespace, source, progress))
+    if resumed and not target:
+        target = resumed[0].node
     volumes = _listing(session, source).volumes
 
     async def move_all(client: AsyncClient) -> dict[str, list[dict[str, str]]]:
@@ -295,12 +302,17 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         others = {name: node for name, node in nodes.items() if name not in sources}
         node = placement.ready_node(nodes, target or placement.schedulable(others)[0])
         result: dict[str, list[dict[str, str]]] = {"moved": [], "unchanged": [], "failed": []}
+        for entry in resumed:
+            origin = moving.moved_from(entry.document)
+            result["moved"].append({"volume": entry.name, "claim": entry.claim, "from": origin, "to": entry.node})
+        finished = {entry.name for entry in resumed if entry.node == node.name}
+        selected = [entry for entry in selected if entry.name not in finished]
         with transfer_progress() as progress:
             for entry in selected:
                 report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node.name}
                 try:
                     if entry.node != node.name:
-                        await placement.move(client, entry, node, progress)
+                        await moving.move(client, entry, node, progress)
                     result["moved" if entry.node != node.name else "unchanged"].append(report)
                 except recovery.VolumeError as error:
                     result["failed"].append(report | {"reason": str(error)})
