@@ -81,7 +81,6 @@ class Enrolment:
             await self._obtain("it has no certificate yet")
         elif not credentials.is_of_cluster(stored, ca_hash):
             await self._obtain("its certificate belongs to a different cluster")
-            HomeCluster(self._files.data_dir).forget()
         else:
             self.identity = stored
             if credentials.life(stored.certificate)[1] <= self._clock.now():
@@ -135,6 +134,8 @@ class Enrolment:
         if self.identity is not None and ca_hash.removeprefix("sha256:").lower() in former:
             ca_hash = credentials.known_hashes(self.identity)[0]
         joined = await credentials.join(server, node_name=name, token=token, ca_hash=ca_hash)
+        if (stored := self._files.load()) is not None and not credentials.is_of_cluster(stored, ca_hash):
+            HomeCluster(self._files.data_dir).forget()  # first: once the new identity is saved, this is not repeated
         self._use(replace(joined, former_cas=former))
 
     def _use(self, identity: Identity) -> None:

@@ -322,6 +322,7 @@ steersman.v1.HeartbeatAck.members: 2 repeated string
 steersman.v1.HeartbeatAck.reconnect_seconds: 4 double
 steersman.v1.HeartbeatAck.sequence: 1 uint64
 steersman.v1.Hello.agent_version: 3 string
+steersman.v1.Hello.cluster_uid: 12 string
 steersman.v1.Hello.node_json: 2 bytes
 steersman.v1.Hello.node_name: 1 string
 steersman.v1.Hello.takes_cluster_cidrs: 11 bool
@@ -727,6 +728,7 @@ steersman.v1.Welcome.ca_pem: 11 bytes
 steersman.v1.Welcome.cluster_cidr: 4 string
 steersman.v1.Welcome.cluster_cidrs: 20 repeated string
 steersman.v1.Welcome.cluster_domain: 7 string
+steersman.v1.Welcome.cluster_uid: 21 string
 steersman.v1.Welcome.confine_by_default: 14 bool
 steersman.v1.Welcome.dns_ip: 6 string
 steersman.v1.Welcome.fences_on_request: 9 bool

@@ -254,6 +254,7 @@ steersman.csivolumes.attachment_name: '(driver, handle, node)'
 steersman.csivolumes.name_on_node: '(driver, handle)'
 steersman.debian: module
 steersman.debian.INSTALL: value
+steersman.debian.NOTICES: value
 steersman.debian.can_install: ()
 steersman.debian.install: (*packages)
 steersman.deprecation: module
@@ -468,6 +469,7 @@ steersman.limits.allow_all_open_files: ()
 steersman.localvolumes: module
 steersman.localvolumes.ACTUAL_CAPACITY: value
 steersman.localvolumes.ADOPTED: value
+steersman.localvolumes.COPIED_TO: value
 steersman.localvolumes.COPY_OF: value
 steersman.localvolumes.DATA_MISSING: value
 steersman.localvolumes.DEFAULT_PARENT: value
@@ -478,6 +480,7 @@ steersman.localvolumes.IMAGE: value
 steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
 steersman.localvolumes.LAYOUT: value
 steersman.localvolumes.LOSS_ACCEPTED: value
+steersman.localvolumes.MOVED_FROM: value
 steersman.localvolumes.MOVING_TO: value
 steersman.localvolumes.PROBLEM: value
 steersman.localvolumes.PROBLEMS: value
