@@ -125,6 +125,7 @@ def test_another_member_leads_when_the_leaders_host_is_lost_and_writes_go_on(on_
 
 def test_a_rolling_restart_of_members_and_etcds_loses_no_pod(on_etcd: Lab) -> None:
     lab = on_etcd
+    lab.apply(deployment("web", 2, "sleep 1000000"))  # as `test_the_main_job` leaves it, so its pods are reused
     before = lab.incarnations(lab.wait_count("default", "app=web", 2))
     for host in lab.members:
         lab.kill_process(host, "control")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
-from pathlib import Path
+from collections.abc import Callable, Iterator
+from functools import cache
 
 import pytest
 
@@ -26,9 +26,16 @@ EXPECTED = (
 
 
 @pytest.fixture(scope="module")
-def folder(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """Where the examples run."""
-    yield tmp_path_factory.mktemp("readme")
+def output_of(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[int], str]]:
+    """Runs an example at most once, and returns what it printed."""
+    directory = tmp_path_factory.mktemp("readme")
+
+    @cache
+    def run(number: int) -> str:
+        command = [sys.executable, "-W", "error", "-c", EXAMPLES[number]]
+        return subprocess.check_output(command, text=True, env=lab.environment, cwd=directory, timeout=PATIENCE_S)
+
+    yield run
     lab.run("delete", "deploy/web", "configmap/tune", "--ignore-not-found", "--no-wait")
 
 
@@ -45,15 +52,6 @@ def test_every_example_is_tested_and_short() -> None:
 
 
 @pytest.mark.parametrize("number", range(len(EXPECTED)), ids=[mark.strip("(") for mark, _ in EXPECTED])
-def test_example_runs(lab: Lab, folder: Path, number: int) -> None:
-    done = subprocess.run(
-        [sys.executable, "-W", "error", "-c", EXAMPLES[number]],
-        capture_output=True,
-        text=True,
-        env=lab.environment,
-        cwd=folder,
-        timeout=PATIENCE_S,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    assert re.search(EXPECTED[number][1], done.stdout), done.stdout
+def test_example_runs(output_of: Callable[[int], str], number: int) -> None:
+    output_of(0)  # creates the Deployment that later examples use
+    assert re.search(EXPECTED[number][1], output_of(number)), output_of(number)

@@ -14,6 +14,7 @@ from control.ingress.controller import IngressController
 from control.sessions.feed import Feed
 from steersman.errors import ApiError
 from steersman.types.proxy import ProxyHost, ProxyPorts
+from tests.patience import until
 from tests.unit.control.ingress.asking import rule
 from tests.unit.control.sessions.plane import Plane, running_plane
 
@@ -61,13 +62,13 @@ async def plane() -> AsyncIterator[Plane]:
 
 async def comes(ask: Callable[[], Awaitable[Any]], expected: Any = None) -> None:
     """Ask until the answer is as expected; None: until there is any."""
-    for _ in range(500):
+
+    async def is_expected() -> bool:
         with suppress(ApiError, KeyError):
-            answer = await ask()
-            if expected is None or answer == expected:
-                return
-        await asyncio.sleep(0.01)
-    raise AssertionError(f"it is never {expected}")
+            return await ask() == expected or expected is None
+        return False
+
+    await until(is_expected, f"the answer {expected}")
 
 
 async def reached_at(plane: Plane, name: str) -> Any:

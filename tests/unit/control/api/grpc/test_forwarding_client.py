@@ -142,7 +142,8 @@ async def test_what_comes_together_travels_together_and_a_slow_write_holds_up_no
     assert (await slow).object.name == "slow"
 
 
-async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(ends):
+async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(ends, monkeypatch):
+    monkeypatch.setattr(forwarding_client, "PACE_S", 3600)
     wire, leader, _, _, client = ends
     for name in ("a", "b", "c"):
         assert (await create(client, name)).object.name == name
@@ -157,9 +158,7 @@ async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(en
         await asyncio.sleep(0)
         await asyncio.sleep(0)
     await asyncio.gather(*later)
-    # All of them at once, or what had come when the pace allowed and the rest: not one by one.
-    assert len(wire.sent) <= 4 + FULL_BATCH_SIZE // 2
-    assert sum(len(message.calls) for message in wire.sent) == 4 + FULL_BATCH_SIZE
+    assert [len(message.calls) for message in wire.sent[4:]] == [FULL_BATCH_SIZE]
     leader.go.set()
     await first
 
