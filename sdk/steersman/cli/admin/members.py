@@ -173,7 +173,8 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
                 try:
                     return await client.promote_member(name, timeout=session.timeout)
                 except ApiError as error:
-                    if not wait or error.reason != "BadRequest":
+                    # After a change of leader the outcome is unknown, and promoting a voter again does nothing.
+                    if not wait or error.reason not in ("BadRequest", "Timeout"):
                         raise
                     if error.message != printed:
                         printed = error.message
