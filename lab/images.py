@@ -20,6 +20,7 @@ import tarfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -152,7 +153,7 @@ def build(
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(a).hexdigest()}" for a in archives]},
     }
     config_blob = Blob(CONFIG_TYPE, _json(config))
-    layer_blobs = tuple(Blob(LAYER_TYPE, gzip.compress(archive, compresslevel=1, mtime=0)) for archive in archives)
+    layer_blobs = tuple(map(_layer, archives))
     manifest = {
         "schemaVersion": 2,
         "mediaType": MANIFEST_TYPE,
@@ -161,6 +162,11 @@ def build(
         **({"annotations": dict(annotations)} if annotations else {}),
     }
     return BuiltImage(Blob(MANIFEST_TYPE, _json(manifest)), config_blob, layer_blobs)
+
+
+@lru_cache(maxsize=2)  # the sample images share their busybox layer
+def _layer(archive: bytes) -> Blob:
+    return Blob(LAYER_TYPE, gzip.compress(archive, compresslevel=1, mtime=0))
 
 
 def index(images: Sequence[tuple[str, BuiltImage]]) -> Blob:

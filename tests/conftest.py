@@ -5,12 +5,13 @@ import os
 from collections.abc import Iterator
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 from tests import groups
 from tests.patience import TEST_S
 
-settings.register_profile("steersman", deadline=None)
+# Unit tests are not retried, so neither chance nor a busy machine may decide their result.
+settings.register_profile("steersman", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("steersman")
 os.environ.setdefault("PYTEST_TIMEOUT", f"{TEST_S:.0f}")  # read by pytest-timeout after this file
 os.environ["STEERSMAN_OFFLINE"] = "1"  # only labs inside a test world (tests/world) are online
@@ -43,3 +44,10 @@ def shared():
     labs = Shared()
     yield labs
     labs.close()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def no_idle_lab(request: pytest.FixtureRequest) -> None:
+    """An idle lab still uses CPU time, so the shared one is taken down before a module that starts its own."""
+    if groups.has_own_lab(request.path):
+        request.getfixturevalue("shared").take_down()

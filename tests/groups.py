@@ -52,6 +52,10 @@ def arrange(items: list[pytest.Item]) -> None:
     items[:] = [next(ordered) if item in places else item for item in items]
 
 
+def has_own_lab(module: Path) -> bool:
+    return module.parent == TESTS / "provisioning" or (module.parent == TESTS / "e2e" and module.stem in LONG + SHORT)
+
+
 def _integration(items: list[pytest.Item]) -> dict[pytest.Item, Place]:
     places: dict[pytest.Item, Place] = {}
     root = TESTS / "integration"

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 import pytest
 
 from steersman.clock import SystemEntropy
-from tests.e2e.labs import STORE, Shared, assert_nothing_left, raised
+from tests.e2e.labs import STORE, Shared, assert_no_traceback, assert_nothing_left, raised
 from tests.e2e.raised import Lab
 from tests.groups import THREE_MEMBERS
 
@@ -48,6 +48,7 @@ def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest
         with raised(kind, members, 3, tmp_path_factory.mktemp("steersman"), *flags) as found:
             yield found
             assert_nothing_left(found)
+            assert_no_traceback(found)
 
     return shared.lab(kind, raising)
 

@@ -44,17 +44,17 @@ class Shared:
     def lab(self, kind: str, raising: Callable[[], AbstractContextManager[Lab]]) -> Lab:
         """The lab of that kind, raised unless it is up."""
         if self._lab is None or kind != self._kind:
-            self._take_down()
+            self.take_down()
             self._kind, self._lab = kind, self._raised.enter_context(raising())
         return self._lab
 
     def close(self) -> None:
         """Take the last lab down, and raise what went wrong when any of the labs was taken down."""
-        self._take_down()
+        self.take_down()
         if self._failures:
             raise ExceptionGroup("shared labs were not left clean", self._failures)
 
-    def _take_down(self) -> None:
+    def take_down(self) -> None:
         self._lab = None
         try:
             self._raised.close()
@@ -77,6 +77,12 @@ def assert_nothing_left(lab: Lab) -> None:
     kept = {service["metadata"]["name"] for service in lab.client.list("services").items}
     assert kept == {"kubernetes", "kube-dns"}
     eventually(lambda: _nodes_are_clean(lab), "every node is clean", every=0.5)
+
+
+def assert_no_traceback(lab: Lab) -> None:
+    for host in lab.topology.controls:
+        log = (lab.topology.host_directory(host) / "log" / "control.log").read_text()
+        assert "Traceback" not in log, log[max(0, log.index("Traceback") - 500) :][:3000]
 
 
 def _nodes_are_clean(lab: Lab) -> bool:

@@ -18,6 +18,7 @@ import pytest
 import yaml
 
 from lab.topology import GRPC_PORT
+from tests.e2e.labs import assert_no_traceback
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
 
 Document = dict[str, Any]
@@ -200,9 +201,7 @@ def test_garbage_on_the_ports_hurts_nobody(lab: Lab) -> None:
                     continue
     for _ in range(3):  # one for every member behind the balancer
         lab.steer("get", "nodes")
-    for member in lab.members:
-        log = (t.host_directory(t.host(member)) / "log" / "control.log").read_text()
-        assert "Traceback" not in log, log[log.index("Traceback") - 500 :][:3000]
+    assert_no_traceback(lab)
 
 
 def test_who_has_no_certificate_of_this_cluster_gets_nowhere(lab: Lab, tmp_path: Path) -> None:

@@ -79,5 +79,6 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestMember]:
     try:
         wait_until(running.ready, lambda: running.process.text()[-4000:])
         yield running
+        assert running.tracebacks() == ""
     finally:
         running.stop()
