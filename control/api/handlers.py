@@ -22,7 +22,8 @@ from control.api.reads.guard import guarded, guarded_stream
 from control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
 from control.api.reads.reasons import ReasonReader
 from control.api.reads.watches import WatchReader
-from control.api.writes import undoing
+from control.api.simulations import Settings, Simulations
+from control.api.writes import undo_writer, undoing
 from control.api.writes.allocation import Allocator
 from control.api.writes.atomic import AtomicWrites
 from control.api.writes.binding import Binding
@@ -66,6 +67,7 @@ class Handlers:
         self.reads = ObjectReader(context)
         self.watching = WatchReader(context, self.reads)
         self.reasons = ReasonReader(context, self.reads.history)
+        self.simulations = Simulations(context, Settings(context.admission, context.network, context.root_ca))
         self._allocator = Allocator(context)
         self._engine = Engine(context)
         context.virtuals.setdefault(COMPONENT_STATUSES.prefix, ComponentStatuses(context))
@@ -183,11 +185,12 @@ class Handlers:
         return response
 
     async def undo(
-        self, request: pb.UndoRequest, caller: Caller, write: undoing.Write | None = None
+        self, request: pb.UndoRequest, caller: Caller, write: undo_writer.Write | None = None
     ) -> pb.UndoResponse:
         """Take a change back. `write` carries writes to the leader; None: that is this member."""
         audited = partial(audited_batch, write or partial(self.batch, caller=caller), caller, self.context.registry)
-        return await undoing.undo_change(self.reasons, request, caller, audited)
+        call = undoing.UndoCall(self.context, self.reasons, self.simulations, caller)
+        return pb.UndoResponse(json=(await call.run(request, audited)).encode())
 
     async def batch(self, request: pb.BatchRequest, caller: Caller) -> pb.BatchResponse:
         """Carry out many independent writes; each has its own outcome."""

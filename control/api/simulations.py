@@ -7,6 +7,7 @@ caller gets the reason.
 
 What goes to the process, and comes back, are frames (`steersman.frames`). First `Start`, as JSON; then
 the chunks of a snapshot (`control.store.snapshot`) and an empty frame; then requests, each of which is answered by a response.
+A simulation of an undo takes no requests: it answers the snapshot with an `UndoForecast`.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from typing import IO, Any, Final
 
 import msgspec
@@ -28,6 +29,7 @@ from control.api.context import ApiContext, ClusterNetwork
 from control.api.errors import from_store
 from control.api.simulationslots import AT_ONCE, RESERVED, SimulationSlots
 from control.identity import ACCOUNT_PREFIX, Caller
+from control.insight.undo.plan import Inverse
 from control.store import snapshot
 from control.store.interface import KeyValue, StoreError
 from steersman.errors import ApiError
@@ -37,6 +39,7 @@ from steersman.v1 import simulation_pb2 as pb
 HANDOVER_S: Final = 0.5  # a client's next simulation can arrive before the cancellation of its previous one
 RESPONSE_TIMEOUT_S: Final = 60.0  # for one answer
 LIFETIME_S: Final = 300.0  # for all answers together, including the caller's own pauses
+UNDO_TIMEOUT_S: Final = 20.0  # including the wait for a slot; leaves time for the writes before a client gives up
 CPU_LIMIT_S: Final = 120  # that a process may compute
 MEMORY: Final = 1 << 30  # bytes that it may take, and
 MEMORY_PER_BYTE: Final = 12  # so many times what is stored: views, indexes and a second state beside the copy
@@ -65,6 +68,17 @@ class Start(msgspec.Struct, frozen=True):
     memory: int = MEMORY
     nodes: int = 0  # that a cluster without any state begins with
     trusted_policies: bool = False  # see `PythonPolicies.trusted`
+    undo: tuple[Inverse, ...] = ()  # the plan to try
+
+
+class UndoForecast(msgspec.Struct, frozen=True):
+    """The outcome of a simulated undo, by store key. It includes objects that the caller may not read."""
+
+    revision: int = 0  # of the state that was copied
+    errors: dict[str, str] = {}
+    removed: list[str] = []
+    terminating: list[str] = []  # deleted objects that wait for something outside the simulation
+    failure: str = ""  # why there is no forecast
 
 
 class Simulations:
@@ -80,6 +94,30 @@ class Simulations:
         self, caller: Caller, receive: Callable[[], Any], send: Callable[[pb.SimulationResponse], Any]
     ) -> None:
         """Answer a caller's requests until `receive` returns None. Raises ApiError."""
+        async with self._session(caller) as (process, _):
+            while (request := await receive()) is not None:
+                answer = await self._bounded(process, process.ask, request.SerializeToString())
+                await send(pb.SimulationResponse.FromString(answer))
+
+    async def forecast_undo(self, caller: Caller, plan: Sequence[Inverse]) -> UndoForecast:
+        """Try the plan of an undo, as soon as a slot is free."""
+        failure = f"the simulation did not finish within {UNDO_TIMEOUT_S:g} s"
+        with suppress(TimeoutError):
+            async with asyncio.timeout(UNDO_TIMEOUT_S):
+                while True:
+                    try:
+                        async with self._session(caller, plan) as (_, answer):
+                            return msgspec.json.decode(answer, type=UndoForecast)
+                    except ApiError as error:
+                        failure = error.message
+                        if error.reason != "TooManyRequests":
+                            break
+                    await asyncio.sleep(HANDOVER_S)
+        return UndoForecast(failure=failure)
+
+    @asynccontextmanager
+    async def _session(self, caller: Caller, undo: Sequence[Inverse] = ()) -> AsyncIterator[tuple[_Process, bytes]]:
+        """A process that has loaded a copy of the state, and its first answer. Raises ApiError."""
         if caller.is_anonymous:
             raise ApiError("Unauthorized", "Unauthorized")
         owner = _owner(caller)
@@ -91,11 +129,9 @@ class Simulations:
         try:
             async with asyncio.timeout(LIFETIME_S):
                 revision, state = await self._state()
+                start = msgspec.structs.replace(self._start(caller, revision, state), undo=tuple(undo))
                 process = await self._in_thread(_Process)
-                await self._bounded(process, process.begin, self._start(caller, revision, state), state)
-                while (request := await receive()) is not None:
-                    answer = await self._bounded(process, process.ask, request.SerializeToString())
-                    await send(pb.SimulationResponse.FromString(answer))
+                yield process, await self._bounded(process, process.begin, start, state)
         except TimeoutError:
             raise ApiError("Timeout", f"the simulation was stopped: it ran longer than {LIFETIME_S:g} s") from None
         finally:

@@ -185,7 +185,7 @@ class Member:
         settings = Settings(
             tolerations, network, self.context.root_ca, config.node_lease_s, config.load_balancer_addresses
         )
-        self._simulations = Simulations(self.context, settings)
+        self._simulations = self.handlers.simulations = Simulations(self.context, settings)
         self._reports = Reports(self.context, settings, version=VERSION)
         self.caller = identity.member(config.name)
         self._scheduled_snapshots = backups.ScheduledSnapshots(

@@ -38,6 +38,7 @@ from control.controllers.nodes import nodelease, nodelifecycle
 from control.controllers.workloads import cronjob, podautoscaler
 from control.registry import REGISTRY
 from control.simulation.nodes import SimulatedNodes
+from control.store.interface import KeyValue
 from control.store.local import LocalStore
 from control.store.mvcc import Budget
 from control.views import Pod
@@ -158,10 +159,14 @@ class SimulatedCluster:
             return True
         return any(not event.key.startswith(IGNORED_PREFIXES) for event in events)
 
-    async def settle(self) -> float:
+    def state(self) -> dict[str, KeyValue]:
+        """Everything in the store, by key."""
+        return {kv.key: kv for kv in self.store.present("").kvs}
+
+    async def settle(self, quiet_s: float = QUIET_S) -> float:
         """Let time pass until nothing changes any more; returns how many seconds later the last change was."""
         began = last = now = self.clock.monotonic()
-        while now - last < QUIET_S and now - began < LIMIT_S:
+        while now - last < quiet_s and now - began < LIMIT_S:
             await self.pause(POLL_INTERVAL_S)
             now = self.clock.monotonic()
             if self._changed():

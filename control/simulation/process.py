@@ -26,9 +26,9 @@ from control import registry
 from control.api.audit.messages import attributes_of
 from control.api.local import LocalTransport
 from control.api.pythonpolicies.definition import definition
-from control.api.simulations import OUT_OF_MEMORY, Start
+from control.api.simulations import OUT_OF_MEMORY, Start, UndoForecast
 from control.registry import Resource
-from control.simulation import forecast
+from control.simulation import forecast, undo
 from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from control.store.interface import KeyValue
@@ -63,6 +63,7 @@ class Simulation:
         self._cluster.policies.trusted = start.trusted_policies
         self._transport = LocalTransport(self._cluster.handlers, start.caller)
         self._before: dict[str, KeyValue] = {}
+        self._kinds_before: tuple[Resource, ...] = ()
         self._refused: dict[tuple[str, ...], forecast.Thing] = {}
 
     async def begin(self, chunks: Iterator[bytes]) -> None:
@@ -72,13 +73,24 @@ class Simulation:
         if first is None:
             await self._begin_empty()
             return
-        cluster.store.restore(itertools.chain((first,), chunks))
+        self._load(itertools.chain((first,), chunks))
+        await cluster.start()
+        await self._take_baseline()
+
+    async def forecast_undo(self, chunks: Iterator[bytes]) -> UndoForecast:
+        """Load the state, try the undo on it, and stop."""
+        self._load(chunks)
+        try:
+            return await undo.forecast_undo(self._cluster, self._start.caller, self._start.undo)
+        finally:
+            await self._cluster.stop()
+
+    def _load(self, chunks: Iterator[bytes]) -> None:
+        cluster = self._cluster
+        cluster.store.restore(chunks)
         nodes = [registry.decode_stored(kv.value) for kv in cluster.store.present("/core/nodes/").kvs]
         cluster.nodes.alive |= {node["metadata"]["name"] for node in nodes if _is_alive(node)}
         cluster.nodes.starts = _startable([kv.value for kv in cluster.store.present("/core/pods/").kvs])
-        await cluster.start()
-        await cluster.settle()
-        self._before = self._state()
 
     async def _begin_empty(self) -> None:
         """Begin with nodes and nothing else."""
@@ -88,11 +100,12 @@ class Simulation:
         await cluster.start()
         for number in range(self._start.nodes):
             await cluster.nodes.add(f"node-{number + 1}")
-        await cluster.settle()
-        self._before = self._state()
+        await self._take_baseline()
 
-    def _state(self) -> dict[str, KeyValue]:
-        return {kv.key: kv for kv in self._cluster.store.present("").kvs}
+    async def _take_baseline(self) -> None:
+        await self._cluster.settle()
+        self._before = self._cluster.state()
+        self._kinds_before = tuple(self._cluster.context.registry.resources)
 
     async def answer(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
         """Answer one request; a refusal is sent as an answer, too."""
@@ -190,7 +203,9 @@ class Simulation:
                 return True
             return False
 
-        result = forecast.forecast(self._before, self._state(), context.registry, may)
+        kinds = context.registry.copy()  # with the kinds whose definitions have been deleted
+        kinds.set_custom((*context.registry.resources, *self._kinds_before))
+        result = forecast.forecast(self._before, self._cluster.state(), kinds, may)
         result.revision, result.seconds = self._start.revision, seconds
         result.assumptions.extend(self._cluster.assumptions)
         for number, refused in enumerate(self._refused.values()):
@@ -234,7 +249,7 @@ def _frames(stream: IO[bytes]) -> Iterator[bytes]:
 def _limit(start: Start) -> None:
     """Let the system end this process when it takes too much."""
     with suppress(PermissionError):  # systemd's `SystemCallFilter=~@resources` forbids even lowering the priority
-        os.nice(NICENESS)
+        os.nice(0 if start.undo else NICENESS)  # an undo must not starve on a busy host
     limits.setrlimit(limits.RLIMIT_CORE, (0, 0))
     limits.setrlimit(limits.RLIMIT_CPU, (start.processor_s, start.processor_s))
     limits.setrlimit(limits.RLIMIT_DATA, (start.memory, start.memory))
@@ -264,8 +279,11 @@ def _serve(start: Start, source: IO[bytes], answers: IO[bytes]) -> None:
         return Simulation(start, clock)
 
     simulation = loop.run_until_complete(made())
-    loop.run_until_complete(simulation.begin(_frames(source)))
-    write_frame(answers, b"")
+    if start.undo:
+        write_frame(answers, msgspec.json.encode(loop.run_until_complete(simulation.forecast_undo(_frames(source)))))
+    else:
+        loop.run_until_complete(simulation.begin(_frames(source)))
+        write_frame(answers, b"")
     answers.flush()
     while True:
         request = pb.SimulationRequest.FromString(read_frame(source))

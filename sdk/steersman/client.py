@@ -440,10 +440,26 @@ class AsyncClient:
         return Trace.decode((await self._objects("Trace", pb.TraceRequest(change=change), timeout)).json)
 
     async def undo(
-        self, change: pb.ChangeName, *, dry_run: bool = False, timeout: float = DEFAULT_TIMEOUT_S
+        self,
+        change: pb.ChangeName,
+        *,
+        dry_run: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+        confirm: str = "",
+        partial: bool = False,
+        started_at: int = 0,
     ) -> Undoing:
-        """Revert a change. Nothing is reverted if the same fields have been changed since."""
-        request = pb.UndoRequest(change=change, dry_run=dry_run)
+        """Revert a change. Check `done` in the result.
+
+        Nothing is reverted if an object has a conflict, unless `partial` is set. An undo that would delete data, or
+        objects that the change did not create, needs `confirm`: the `confirmation` of an earlier result, or "all".
+
+        An undo by revision is safe to repeat. To repeat an undo by object, pass the revision that `moment` returned
+        before the first attempt as `started_at`.
+        """
+        request = pb.UndoRequest(
+            change=change, dry_run=dry_run, confirm=confirm, partial=partial, started_at=started_at
+        )
         return Undoing.decode((await self._objects("Undo", request, timeout, idempotent=False)).json)
 
     async def table(self, request: pb.ListRequest, *, timeout: float = DEFAULT_TIMEOUT_S) -> Document:

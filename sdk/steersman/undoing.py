@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from steersman.types.core import ObjectReference
 from steersman.types.meta import View
+
+CONFIRM_ALL: Final = "all"  # as `confirm`, accepts any losses
 
 
 class Step(View, frozen=True):
@@ -12,9 +16,9 @@ class Step(View, frozen=True):
     Attributes:
         action: "change", "create" (it was deleted), "delete" (it was created), or "none": it is as before already.
         fields: those that go back to what they were.
-        conflicts: why it can't be done: what others did with the same fields since.
-        error: the API's refusal, when it was tried.
-        warnings: what the undo cannot bring back, such as the data of a claim.
+        conflicts: why it cannot be done: later changes to the same fields, or a refusal in the simulation.
+        error: why the object is not as it was before: the write failed, or something cannot be brought back.
+        warnings: side effects, such as an unfinished Job that starts again.
     """
 
     object: ObjectReference
@@ -25,13 +29,24 @@ class Step(View, frozen=True):
     warnings: tuple[str, ...] = ()
 
 
+class Loss(View, frozen=True):
+    """An object that an undo deletes, although it holds data or the change did not create it."""
+
+    object: ObjectReference
+    reason: str
+
+
 class Undoing(View, frozen=True):
     """The result of reverting one change.
 
     Attributes:
         revision, actor, time: of the change that is taken back.
-        done: whether it was; not on a dry run, nor when there are conflicts.
+        done: whether all of it was undone. False for a dry run, a refusal and a partial result.
         undone_by: the revision of the first write that took it back: undo that, and the change is there again.
+        losses: the deletions that need confirmation.
+        hidden_losses: the number of further losses that the caller may not read.
+        forecast_error: why the undo could not be simulated. The losses may then be incomplete.
+        confirmation: set if the undo needs confirmation. Pass it as `confirm` to accept exactly these losses.
     """
 
     revision: int
@@ -40,3 +55,7 @@ class Undoing(View, frozen=True):
     steps: tuple[Step, ...] = ()
     done: bool = False
     undone_by: int = 0
+    losses: tuple[Loss, ...] = ()
+    hidden_losses: int = 0
+    forecast_error: str = ""
+    confirmation: str = ""

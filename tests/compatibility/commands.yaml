@@ -2068,7 +2068,10 @@ steer uncordon <1>: {takes: text, values: -1}
 steer undo: {does: command}
 steer undo --dry-run: {takes: nothing}
 steer undo --output: {takes: choice, choices: [text, json], default: text}
+steer undo --partial: {takes: nothing}
+steer undo --yes: {takes: nothing}
 steer undo -o: {takes: choice, choices: [text, json], default: text}
+steer undo -y: {takes: nothing}
 steer undo <1>: {takes: text, values: -1}
 steer user: {does: group}
 steer user add: {does: command}

@@ -677,7 +677,10 @@ steersman.v1.Type.api_version: 1 string
 steersman.v1.Type.kind: 2 string
 steersman.v1.Type.resource: 3 string
 steersman.v1.UndoRequest.change: 1 steersman.v1.ChangeName
+steersman.v1.UndoRequest.confirm: 3 string
 steersman.v1.UndoRequest.dry_run: 2 bool
+steersman.v1.UndoRequest.partial: 4 bool
+steersman.v1.UndoRequest.started_at: 5 int64
 steersman.v1.UndoResponse.json: 1 bytes
 steersman.v1.UpdateRequest.name: 6 string
 steersman.v1.UpdateRequest.namespace: 5 string

@@ -1274,9 +1274,11 @@ steersman.types.storage.VolumeAttachmentStatus: 'class View (attached=False, att
 steersman.types.storage.VolumeLimit: class View (count=None)
 steersman.types.storage.VolumeNodeAffinity: class View (required=None)
 steersman.undoing: module
+steersman.undoing.CONFIRM_ALL: value
+steersman.undoing.Loss: 'class View (object, reason)'
 steersman.undoing.ObjectReference: steersman.types.core.ObjectReference
 steersman.undoing.Step: 'class View (object, action, fields=(), conflicts=(), error='''', warnings=())'
-steersman.undoing.Undoing: 'class View (revision, actor, time, steps=(), done=False, undone_by=0)'
+steersman.undoing.Undoing: 'class View (revision, actor, time, steps=(), done=False, undone_by=0, losses=(), hidden_losses=0, forecast_error='''', confirmation='''')'
 steersman.undoing.View: steersman.types.meta.View
 steersman.version: module
 steersman.version.KUBERNETES_VERSION: value

@@ -186,6 +186,15 @@ class ReasonReader:
         """The present, as a caller may see it."""
         return self._view(caller, await self._history.at("0s"), present=True)
 
+    async def unrestricted_view(self) -> View:
+        """The present, with all objects. Nothing from it may reach a caller unchecked."""
+        source = self._everything((await self._history.at("0s")).revision)
+        return View(source, self._context.registry, self._context.clock.now())
+
+    def _everything(self, revision: int) -> LoopSource:
+        state = StateSource(self._history.kept(), None, lambda *_: True, revision, lambda: 0)
+        return LoopSource(state, asyncio.get_running_loop())
+
     def _view(self, caller: Caller, point: PointInTime, *, present: bool) -> View:
         context = self._context
         now = context.clock.now() if present or point.time is None else point.time
@@ -218,8 +227,7 @@ class ReasonReader:
 
         link = None
         if present and self.open_stream is not None:
-            everything = StateSource(self._history.kept(), None, lambda *_: True, point.revision, lambda: 0)
-            link = AgentLink(context, caller, self.open_stream, LoopSource(everything, loop))
+            link = AgentLink(context, caller, self.open_stream, self._everything(point.revision))
         view = View(LoopSource(state, loop), context.registry, now, measure if present else None, Inspector(link))
         if present:
             view.read_log = self._log_reader(caller)

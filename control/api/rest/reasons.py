@@ -78,7 +78,12 @@ class ReasonRoutes:
             )
             return answer
 
-        request = pb.UndoRequest(change=change, dry_run=parameters.get("dryRun") == "All")
+        request = pb.UndoRequest(
+            change=change,
+            dry_run=parameters.get("dryRun") == "All",
+            confirm=parameters.get("confirm", ""),
+            partial=parameters.get("partial") == "true",
+        )
         return _document((await handlers.undo(request, caller, write)).json)
 
 

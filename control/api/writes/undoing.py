@@ -1,121 +1,159 @@
-"""Undo: reverts a change with ordinary writes, so that authorization, admission and validation apply.
+"""The call `Undo`: plans the inverse of a change, tries it in a simulation, and writes it.
 
-The inverse is planned by `control.insight.undo`. Its first write stands for the others (they name it as their cause),
-so that undoing is a change like any other, which can be undone in turn.
+Nothing is written if the plan has conflicts, if a write fails in the simulation, or if the simulation deletes something
+that the caller has not confirmed. The plan is made from an unrestricted view, because an undo can destroy objects that
+its caller cannot see. The response only counts such objects.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import asyncio
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 
+from control.api.context import ApiContext
 from control.api.reads.reasons import ReasonReader
+from control.api.simulations import Simulations, UndoForecast
+from control.api.writes.undo_writer import UndoWriter, Write
 from control.identity import Caller
-from control.insight import undo
-from control.insight.undo import Inverse
+from control.insight.changes import Change
+from control.insight.undo import attempts, losses, volumes
+from control.insight.undo.plan import Inverse, inverse
+from control.insight.undo.timeline import Timeline, timeline_of, undo_actor
+from control.insight.why.source import in_loop
+from control.insight.why.view import View
 from steersman.clock import rfc3339
-from steersman.errors import ApiError
-from steersman.types.core import ObjectReference
-from steersman.undoing import Undoing
+from steersman.errors import ApiError, not_found
+from steersman.undoing import CONFIRM_ALL, Loss, Undoing
 from steersman.v1 import objects_pb2 as pb
 
-Write = Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]]
-Replan = Callable[[], Awaitable[list[Inverse]]]
-
-WRITE_ATTEMPTS: Final = 10  # during a rollout, controllers write an object's status several times a second
+# Clients that do not know `Undoing.confirmation` show this conflict.
+UNCONFIRMED: Final = "the undo may delete data or other objects, and needs confirmation: `steer undo --yes`"
 
 
-async def undo_change(reasons: ReasonReader, request: pb.UndoRequest, caller: Caller, write: Write) -> pb.UndoResponse:
-    """Take a change back, if nobody has worked on the same fields since. Raises ApiError."""
-    view = await reasons.view(caller)
-    change = await reasons.change(view, request.change, caller)
-    plan = await reasons.reasoned(undo.inverse, view, change)
-    if view.hidden:
-        kinds = ", ".join(view.hidden)
-        raise ApiError(
-            "Forbidden", f"cannot undo the whole change: it may involve {kinds}, which you are not allowed to read"
-        )
-    plan = await reasons.reasoned(undo.with_warnings, view, plan)  # this may read kinds that the caller cannot see
-    found = Undoing(
-        revision=change.revision,
-        actor=change.actor,
-        time=rfc3339(change.time),
-        steps=tuple(one.step for one in plan),
-    )
+class UndoCall:
+    """One caller's request to undo a change."""
 
-    async def replan() -> list[Inverse]:
-        return await reasons.reasoned(undo.inverse, await reasons.view(caller), change)
+    def __init__(self, context: ApiContext, reasons: ReasonReader, simulations: Simulations, caller: Caller) -> None:
+        self._context = context
+        self._reasons = reasons
+        self._simulations = simulations
+        self._caller = caller
+        self._loop = asyncio.get_running_loop()
 
-    if not request.dry_run and not any(one.step.conflicts for one in plan):
-        found = await _written(found, plan, write, replan)
-    return pb.UndoResponse(json=found.encode())
+    async def run(self, request: pb.UndoRequest, write: Write) -> Undoing:
+        """Undo the change, or report why not. Raises ApiError."""
+        reasons = self._reasons
+        change = await self._change(request.change, request.started_at)
+        view = await reasons.unrestricted_view()
+        attempt = await reasons.reasoned(attempts.interrupted_attempt, view, change, self._plan)
 
+        async def replan() -> list[Inverse]:
+            plan = await reasons.reasoned(self._plan, await reasons.unrestricted_view(), change, attempt)
+            await reasons.reasoned(_require_visible, await reasons.view(self._caller), change, plan)
+            return plan
 
-async def _written(undoing: Undoing, plan: list[Inverse], write: Write, replan: Replan) -> Undoing:
-    """Carry out a plan. An update is planned again if its object was written meanwhile, such as its status."""
-    due = [inverse for inverse in plan if inverse.step.action != "none"]
-    cause, errors = 0, dict[ObjectReference, str]()
-    for batch in (due[:1], due[1:]):
-        for attempt in range(1, WRITE_ATTEMPTS + 1):
-            if not batch:
-                break
-            answer = await write(pb.BatchRequest(writes=[_request(inverse, cause) for inverse in batch]))
-            outdated = set()
-            for inverse, result in zip(batch, answer.results, strict=True):
-                errors[inverse.step.object] = result.error.message
-                if not result.HasField("error"):
-                    cause = cause or result.response.object.revision
-                elif result.error.reason == "Conflict" and attempt < WRITE_ATTEMPTS:
-                    outdated.add(inverse.step.object)
-            batch = [
-                inverse
-                for inverse in (await replan() if outdated else ())
-                if inverse.step.object in outdated and inverse.step.action == "change" and not inverse.step.conflicts
-            ]
-    if owned := [inverse for inverse in due if inverse.managed_fields and not errors.get(inverse.step.object)]:
-        answer = await write(pb.BatchRequest(writes=[_restore_managers(inverse, cause) for inverse in owned]))
-        for inverse, result in zip(owned, answer.results, strict=True):
-            if result.HasField("error"):
-                errors[inverse.step.object] = f"recreated, but without its field managers: {result.error.message}"
-    steps = tuple(msgspec.structs.replace(inverse.step, error=errors.get(inverse.step.object, "")) for inverse in plan)
-    return msgspec.structs.replace(undoing, steps=steps, done=not any(errors.values()), undone_by=cause)
+        def may_proceed(plan: Sequence[Inverse]) -> bool:
+            return request.partial or not any(entry.step.conflicts for entry in plan)
 
+        result = Undoing(revision=change.revision, actor=change.actor, time=rfc3339(change.time))
+        plan = await replan()
+        if may_proceed(plan) and (simulated := _writable(plan)):
+            forecast = await self._simulations.forecast_undo(self._caller, plan)
+            plan = [_with_forecast(entry, forecast, simulated) for entry in await replan()]
+            if may_proceed(plan):
+                result = await self._with_losses(result, change, plan, forecast)
+        if request.dry_run or not may_proceed(plan):
+            return _with_steps(result, plan)
+        if result.confirmation and request.confirm not in (CONFIRM_ALL, result.confirmation):
+            last = plan[-1].with_step(conflicts=(*plan[-1].step.conflicts, UNCONFIRMED))
+            return _with_steps(result, [*plan[:-1], last])
+        is_own = attempt is not None and attempt.actor == f"user:{self._caller.user}/{undo_actor(change.revision)}"
+        writer = UndoWriter(change.revision, plan, write, replan, attempt.revision if attempt and is_own else 0)
+        try:
+            await writer.run(keep_going=request.partial)
+        except ApiError as error:
+            advice = f"The undo may be incomplete. To finish it, run: steer undo {change.revision}"
+            raise ApiError(error.reason, f"{error.message}. {advice}") from None
+        plan = [entry.with_step(error=writer.errors.get(entry.key, entry.step.error)) for entry in plan]
+        done = not any(entry.step.error or entry.step.conflicts for entry in plan)
+        return _with_steps(msgspec.structs.replace(result, done=done, undone_by=writer.cause, confirmation=""), plan)
 
-def _options(cause: int) -> pb.WriteOptions:
-    return pb.WriteOptions(
-        field_validation=pb.WriteOptions.IGNORE, field_manager="steer", cause=pb.Cause(revision=cause, actor="undo")
-    )
-
-
-def _restore_managers(inverse: Inverse, cause: int) -> pb.BatchRequest.Write:
-    """A creation gives all fields to its own manager, so the earlier managers need a second write."""
-    about = inverse.step.object
-    request = pb.PatchRequest(
-        type=pb.Type(api_version=about.api_version, kind=about.kind),
-        namespace=about.namespace,
-        name=about.name,
-        format=pb.PatchRequest.MERGE,
-        patch=msgspec.json.encode({"metadata": {"managedFields": inverse.managed_fields}}),
-        options=_options(cause),
-    )
-    return pb.BatchRequest.Write(patch=request)
-
-
-def _request(one: Inverse, cause: int) -> pb.BatchRequest.Write:
-    about, options = one.step.object, _options(cause)
-    if one.document is None:
-        return pb.BatchRequest.Write(
-            delete=pb.DeleteRequest(
-                type=pb.Type(api_version=about.api_version, kind=about.kind),
-                namespace=about.namespace,
-                name=about.name,
-                preconditions=pb.Preconditions(uid=one.uid),
-                options=options,
+    async def _change(self, named: pb.ChangeName, started_at: int) -> Change:
+        reasons, revision = self._reasons, named.revision
+        if named.HasField("type"):
+            resource = self._context.resource(named.type)
+            self._context.require(self._caller, "get", resource, named.namespace, named.name)
+            key = resource.key(named.namespace, named.name)
+            if await reasons.reasoned(timeline_of, await reasons.view(self._caller), key) is None:
+                raise not_found(resource.plural, named.name, group=resource.group)
+            revision = await reasons.reasoned(
+                attempts.last_change, await reasons.unrestricted_view(), key, self._plan, started_at
             )
+        return await reasons.change(await reasons.view(self._caller), pb.ChangeName(revision=revision), self._caller)
+
+    def _plan(self, view: View, change: Change, attempt: Change | None) -> list[Inverse]:
+        return volumes.with_data(view, change, inverse(view, change, attempt), self._may_patch)
+
+    async def _with_losses(
+        self, result: Undoing, change: Change, plan: Sequence[Inverse], forecast: UndoForecast
+    ) -> Undoing:
+        view = await self._reasons.unrestricted_view()
+        plan = [entry for entry in plan if not entry.step.conflicts]
+        since = forecast.revision or view.revision
+        doomed = await self._reasons.reasoned(losses.losses, view, change, plan, forecast.removed, since)
+        visible = [loss for loss in doomed if self._may("get", loss.timeline)]
+        return msgspec.structs.replace(
+            result,
+            losses=tuple(Loss(object=loss.timeline.reference, reason=loss.reason) for loss in visible),
+            hidden_losses=len(doomed) - len(visible),
+            forecast_error=forecast.failure,
+            confirmation=losses.confirmation_of(change, plan, doomed, simulated=not forecast.failure),
         )
-    body = pb.Object(json=msgspec.json.encode(one.document))
-    if one.step.action == "create":
-        return pb.BatchRequest.Write(create=pb.CreateRequest(object=body, namespace=about.namespace, options=options))
-    return pb.BatchRequest.Write(update=pb.UpdateRequest(object=body, options=options))
+
+    def _may_patch(self, timeline: Timeline) -> bool:
+        """Called from the planner's thread."""
+        return in_loop(self._loop, lambda: self._may("get", timeline) and self._may("patch", timeline))
+
+    def _may(self, verb: str, timeline: Timeline) -> bool:
+        try:
+            self._context.require(self._caller, verb, timeline.resource, timeline.namespace, timeline.name)
+        except ApiError:
+            return False
+        return True
+
+
+def _require_visible(view: View, change: Change, plan: Sequence[Inverse]) -> None:
+    """Raises ApiError unless the caller may read every object of the plan, as it was at the time of the change."""
+    for entry in plan:
+        timeline = timeline_of(view, entry.key)
+        is_recreated = entry.step.action == "create"
+        states = (version.after for version in timeline.versions if version.after) if timeline else ()
+        if timeline is None or (is_recreated and entry.uid and all(s["metadata"]["uid"] != entry.uid for s in states)):
+            raise ApiError(
+                "Forbidden",
+                f"cannot undo change {change.revision}: it involves objects that you are not allowed to read",
+            )
+
+
+def _writable(plan: Sequence[Inverse]) -> set[str]:
+    return {entry.key for entry in plan if entry.is_due and not entry.step.conflicts}
+
+
+def _with_forecast(entry: Inverse, forecast: UndoForecast, simulated: set[str]) -> Inverse:
+    if not entry.is_due or entry.step.conflicts:
+        return entry
+    if entry.key not in simulated:
+        return entry.with_step(conflicts=("it changed while the undo was being simulated: try again",))
+    if entry.key in forecast.errors:
+        return entry.with_step(conflicts=(forecast.errors[entry.key],))
+    if entry.key in forecast.terminating:
+        name = f"{entry.step.object.kind} {entry.step.object.name}"
+        return entry.with_step(warnings=(f"{name} may remain Terminating: `steer why` shows what it waits for",))
+    return entry
+
+
+def _with_steps(result: Undoing, plan: Sequence[Inverse]) -> Undoing:
+    return msgspec.structs.replace(result, steps=tuple(entry.step for entry in plan))

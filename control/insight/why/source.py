@@ -174,13 +174,20 @@ class LoopSource:
         return LoopSource(self._source.at(revision), self._loop)
 
     def _turn(self, read: Callable[..., R], *arguments: Any) -> R:
-        answer: Future[R] = Future()
+        return in_loop(self._loop, lambda: read(*arguments))
 
-        def turn() -> None:
-            try:
-                answer.set_result(read(*arguments))
-            except Exception as error:
-                answer.set_exception(error)
 
-        self._loop.call_soon_threadsafe(turn)
-        return answer.result(READ_TIMEOUT_S)
+def in_loop(loop: asyncio.AbstractEventLoop, read: Callable[[], R]) -> R:
+    """Call a function in an event loop, and wait for its result."""
+    if asyncio._get_running_loop() is loop:  # noqa: SLF001 - a simulated loop runs the work of threads itself
+        return read()
+    answer: Future[R] = Future()
+
+    def turn() -> None:
+        try:
+            answer.set_result(read())
+        except Exception as error:
+            answer.set_exception(error)
+
+    loop.call_soon_threadsafe(turn)
+    return answer.result(READ_TIMEOUT_S)

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Annotated, Any, Final, Literal
+
+import msgspec
 
 from control import cron
 from control.registry import formats
@@ -24,8 +26,10 @@ from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, age, created
 from steersman._shared.durations import human_duration
 from steersman.clock import parse_time
+from steersman.errors import bad_request
 
 PREFIX: Final = "batch.kubernetes.io/"
+FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
 BACKOFF: Final = 6  # failed pods after which a Job fails, by default
 BACKOFF_PER_INDEX: Final = (1 << 31) - 1  # the same, of a Job that counts failures for each index
 INDEXED_PARALLELISM_MAX: Final = 100_000
@@ -71,7 +75,55 @@ def _take_labels(document: Document) -> None:
         document["metadata"]["labels"] = labels
 
 
+_Time = Annotated[dt.datetime, msgspec.Meta(tz=True)]
+_Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]
+
+
+class _Condition(msgspec.Struct, rename="camel", omit_defaults=True):
+    type: str
+    status: Literal["True", "False", "Unknown"]
+    reason: str = ""
+    message: str = ""
+    last_probe_time: _Time | None = None
+    last_transition_time: _Time | None = None
+
+
+class _FinishedStatus(msgspec.Struct, rename="camel", omit_defaults=True):
+    conditions: list[_Condition]
+    start_time: _Time | None = None
+    completion_time: _Time | None = None
+    succeeded: _Count = 0
+    failed: _Count = 0
+
+
+def as_finished(job: Document, status: Mapping[str, Any]) -> None:
+    """Prepare a Job to be created with its former status, if it had finished, so that it does not run again.
+
+    A second write for the status would race with the controller. A member that does not know the annotation leaves the
+    Job suspended.
+    """
+    if _true_conditions(status) & {"Complete", "Failed"}:
+        job["spec"]["suspend"] = True
+        job["metadata"].setdefault("annotations", {})[FINISHED_STATUS] = msgspec.json.encode(status).decode()
+
+
+def _take_finished_status(job: Document) -> None:
+    annotations = job["metadata"].get("annotations", {})
+    if FINISHED_STATUS not in annotations:
+        return
+    try:
+        status = msgspec.to_builtins(msgspec.json.decode(annotations.pop(FINISHED_STATUS), type=_FinishedStatus))
+    except msgspec.DecodeError as error:
+        raise bad_request(f"the annotation {FINISHED_STATUS} must be a Job's status as JSON: {error}") from None
+    if not _true_conditions(status) & {"Complete", "Failed"}:
+        raise bad_request(f"the annotation {FINISHED_STATUS} must have the condition Complete or Failed")
+    job["status"], job["spec"]["suspend"] = status, False
+    if not annotations:
+        del job["metadata"]["annotations"]
+
+
 def _prepare_job(document: Document) -> None:
+    _take_finished_status(document)
     spec, meta = document["spec"], document["metadata"]
     if spec.get("manualSelector"):
         return

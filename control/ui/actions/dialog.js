@@ -8,8 +8,7 @@ import { store } from '../store.js'
 const TYPING_MS = 400 // a forecast starts a process on a member, so it waits until the parameters are settled
 const EFFECT_LEVELS = { refused: 'bad', 'at risk': 'bad', removed: 'warn', pending: 'warn', 'not ready': 'warn' }
 const UNDO_VERBS = { change: 'revert', create: 'recreate', delete: 'delete', none: 'keep' }
-const WITH_VOLUMES = ['PersistentVolumeClaim', 'PersistentVolume', 'Namespace']
-export const VOLUME_CAVEAT = 'Undo cannot bring back the data of a deleted volume. Only a backup can.'
+export const VOLUME_CAVEAT = 'Undo brings back the data of a deleted claim only while that data is in the trash.'
 
 export const canAct = () => Boolean(about.canAct) && !store.past
 
@@ -142,14 +141,15 @@ function UndoSteps({ revision, close }) {
   const plan = useLoaded(() => local('undo', { revision, dryRun: true }), [revision])
   const [result, setResult] = useState(null)
   const [busy, setBusy] = useState(false)
+  const { steps = [], losses = [], hiddenLosses, forecastError, confirmation } = result || plan.value || {}
+  const isOpen = !result || Boolean(confirmation) // the losses may have changed since they were shown
   const undo = async () => {
     setBusy(true)
-    setResult(await local('undo', { revision, dryRun: false }).catch((error) => ({ message: error.message })))
+    const request = { revision, dryRun: false, confirm: confirmation }
+    setResult(await local('undo', request).catch((error) => ({ message: error.message })))
     setBusy(false)
   }
-  const steps = (result || plan.value)?.steps || []
-  const hasConflicts = steps.some((step) => step.conflicts?.length)
-  const deletesVolumes = steps.some(({ action, object }) => action === 'delete' && WITH_VOLUMES.includes(object.kind))
+  const hasConflicts = !confirmation && steps.some((step) => step.conflicts?.length)
   const hasWork = steps.some((step) => step.action !== 'none')
   return html`<h1 id="dialog-title">Undo change ${revision}</h1>
     <div class="body" aria-busy=${busy}>
@@ -161,24 +161,47 @@ function UndoSteps({ revision, close }) {
             <span class="faint">${UNDO_VERBS[action]}</span>
             <div>
               <strong>${object.kind} ${object.name}</strong> ${fields.map((field) => html`<code>${field}</code>`)}
-              ${[...conflicts, error].map((text) => html`<${Problem} text=${text} />`)}<${Warnings} texts=${warnings} />
+              ${[...(confirmation ? [] : conflicts), error].map((text) => html`<${Problem} text=${text} />`)}<${Warnings} texts=${warnings} />
             </div>
           </li>`,
         )}
       </ul>
-      ${deletesVolumes && html`<p class="caveat">This can delete volumes. ${VOLUME_CAVEAT}</p>`}
-      ${hasConflicts && html`<${Problem} text="The change cannot be undone: it conflicts with later changes." />`}
+      ${
+        confirmation &&
+        html`<section aria-label="Losses">
+          <h2>This undo ${forecastError ? 'may delete' : 'deletes'} data or other objects</h2>
+          <${Problem} text=${result && 'Nothing was undone, because this list has changed. Check it again.'} />
+          <ul class="effects">
+            ${losses.map(
+              ({ object, reason }) => html`<li>
+                <span class="bad">delete</span>
+                <div><strong>${object.kind} ${object.name}</strong>${object.namespace && ` in ${object.namespace}`}: ${reason}</div>
+              </li>`,
+            )}
+          </ul>
+          <${Problem} text=${hiddenLosses && `Objects that you do not have permission to read: ${hiddenLosses}`} />
+        </section>`
+      }
+      <${Warnings} texts=${forecastError ? [`no forecast is available: ${forecastError}`] : []} />
+      ${hasConflicts && html`<${Problem} text="The change cannot be undone because of these conflicts." />`}
+      ${result?.undoneBy > 0 && !result.done && html`<${Problem} text="The change was only partly undone." />`}
       ${
         plan.value &&
         !result &&
         !hasWork &&
         !hasConflicts &&
+        !steps.some((step) => step.error) &&
         html`<p>There is nothing to undo: the objects are as before, or their controller recreates them.</p>`
       }
       ${result?.done && html`<p role="status"><${Mark} level="ok" />The change was undone.</p>`}
     </div>
     <footer>
-      <button type="button" disabled=${busy} onClick=${close}>${result ? 'Close' : 'Cancel'}</button>
-      ${!result && html`<button type="button" class="primary" disabled=${busy || hasConflicts || !hasWork} onClick=${undo}>Undo change</button>`}
+      <button type="button" disabled=${busy} onClick=${close}>${isOpen ? 'Cancel' : 'Close'}</button>
+      ${
+        isOpen &&
+        html`<button type="button" class=${confirmation ? 'danger' : 'primary'} disabled=${busy || hasConflicts || !hasWork} onClick=${undo}>
+          ${confirmation ? 'Delete and undo' : 'Undo change'}
+        </button>`
+      }
     </footer>`
 }

@@ -275,7 +275,12 @@ async def test_a_cronjob_with_the_longest_name_runs_now_and_that_is_undone(
         await dialog.get_by_role("button", name="Undo").click()
         (created,) = (await rest.get(f"{batch}/jobs")).json["items"]
         assert created["metadata"]["ownerReferences"][0]["name"] == name
+        await dialog.get_by_role("button", name="Undo change").and_(page.locator(":enabled")).wait_for()
+        owner = {"apiVersion": "batch/v1", "kind": "Job"} | {key: created["metadata"][key] for key in ("name", "uid")}
+        await rest.made(f"{place}/configmaps", {"metadata": {"name": "results", "ownerReferences": [owner]}})
         await dialog.get_by_role("button", name="Undo change").click()
+        await dialog.get_by_role("region", name="Losses").get_by_text("ConfigMap results").wait_for()
+        await dialog.get_by_role("button", name="Delete and undo").click()
         await dialog.get_by_text("The change was undone.").wait_for()
         jobs = (await rest.get(f"{batch}/jobs")).json["items"]
         assert all("deletionTimestamp" in job["metadata"] for job in jobs)

@@ -14,6 +14,7 @@ from control.simulation.process import Simulation
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.v1 import simulation_pb2 as pb
+from tests.sim.undo.world import definition, manifest
 
 SHOP = """
 {apiVersion: v1, kind: Secret, metadata: {name: pw}, stringData: {password: a}}
@@ -56,7 +57,7 @@ SHOP = """
 Act = Callable[[AsyncClient], Awaitable[Any]]
 
 
-def forecast_of(act: Act) -> pb.Forecast:
+def forecast_of(act: Act, *more: dict[str, Any]) -> pb.Forecast:
     clock = ManualClock()
     loop = SimulatedLoop(clock)
 
@@ -65,8 +66,10 @@ def forecast_of(act: Act) -> pb.Forecast:
         await simulation.begin(iter(()))
         cluster = simulation._cluster
         await cluster.client.apply(f"# YAML{SHOP}", check=True)
-        await cluster.settle()
-        simulation._before = simulation._state()
+        for document in more:
+            await cluster.apply(document)
+            await cluster.settle(3)
+        await simulation._take_baseline()
         await act(cluster.client)
         try:
             return await simulation._forecast()
@@ -127,3 +130,9 @@ def test_a_change_of_hosts_says_that_conflicts_are_not_simulated() -> None:
     reserved = {"metadata": {"annotations": {"steersman.io/reserved-hosts": "shop.example"}}}
     (assumption,) = forecast_of(lambda client: client.patch("namespaces", "full", reserved)).assumptions
     assert "reserved hosts are not simulated" in assumption
+
+
+def test_the_objects_of_a_deleted_definition_are_removed() -> None:
+    database = manifest("example.com/v1/Db", "prod")
+    forecast = forecast_of(lambda client: client.delete("crd", "dbs.example.com"), definition(), database)
+    assert {thing.name for thing in forecast.removed} == {"dbs.example.com", "prod"}

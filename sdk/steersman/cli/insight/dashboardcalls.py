@@ -34,6 +34,7 @@ LIST_TIMEOUT_S: Final = 60.0  # a backup repository can be slow
 class _Undo(msgspec.Struct, frozen=True, rename="camel"):
     revision: int
     dry_run: bool
+    confirm: str = ""
 
 
 class _Listing(msgspec.Struct, frozen=True):
@@ -89,7 +90,8 @@ class DashboardCalls:
 
     async def _undo(self, undo: _Undo) -> Document:
         async with self._session.connect() as client:
-            return (await client.undo(pb.ChangeName(revision=undo.revision), dry_run=undo.dry_run)).to_dict()
+            change = pb.ChangeName(revision=undo.revision)
+            return (await client.undo(change, dry_run=undo.dry_run, confirm=undo.confirm)).to_dict()
 
     async def _list(self, listing: _Listing) -> Any:
         """Run the command in a process of its own, because it blocks and prints its result."""

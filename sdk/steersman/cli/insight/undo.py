@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
+import sys
+from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 import click
 
+from steersman import config as configuration
 from steersman.cli.common.output import format_option, print_line, print_warnings, printable
 from steersman.cli.common.session import Session, label_of
 from steersman.cli.insight.changes import change_named
 from steersman.client import AsyncClient
-from steersman.undoing import Step, Undoing
+from steersman.types.core import ObjectReference
+from steersman.undoing import CONFIRM_ALL, Undoing
+from steersman.v1 import objects_pb2 as pb
 
 ACTION_TEXTS: Final = {
     "change": "reverted",
@@ -24,47 +31,134 @@ ACTION_TEXTS: Final = {
 @click.command()
 @click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
 @click.option("--dry-run", is_flag=True, help="Show what would be reverted without changing anything.")
+@click.option(
+    "-y", "--yes", is_flag=True, help="Do not ask before deleting data, or objects that the change did not create."
+)
+@click.option("--partial", is_flag=True, help="Skip the objects that cannot be reverted, and revert the others.")
 @format_option
 @click.pass_obj
-def undo(session: Session, what: tuple[str, ...], dry_run: bool, output: str) -> int:
+def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, partial: bool, output: str) -> int:
     """Revert a change.
 
-    Specify a revision from `steer history` to revert everything that one command wrote, or an object to revert its
-    last change. Nothing is reverted if the same fields have been changed since. An undo can itself be undone.
-    It does not bring back the data of a deleted volume: `steer backup restore --claim` does.
+    A change is everything that one command wrote. Specify its revision from `steer history`, or an object to select
+    the last change that wrote it. The whole change is reverted: if the object came in an apply, so are all other
+    objects of that apply.
+
+    The undo is simulated first. Nothing is reverted if a write would fail, or if the same fields have been changed
+    since. If the undo would delete data, or objects that the change did not create, it lists them and asks.
+
+    A deleted claim gets its data back from the trash. Repeating an interrupted undo finishes it. A finished undo can
+    itself be undone.
 
     \b
     Examples:
       steer undo deploy/web
       steer undo 812 --dry-run
     """
+    marker = _marker(session, what)
 
-    async def work(client: AsyncClient) -> Undoing:
-        change = await change_named(session, client, what)
-        return await client.undo(change, dry_run=dry_run, timeout=session.timeout)
+    def request(confirm: str, revision: int = 0) -> Undoing:
+        async def work(client: AsyncClient) -> Undoing:
+            change = pb.ChangeName(revision=revision) if revision else await change_named(session, client, what)
+            started_at = 0 if dry_run or change.revision else _started_at(marker, (await client.moment()).revision)
+            return await client.undo(
+                change,
+                dry_run=dry_run,
+                timeout=session.timeout,
+                confirm=confirm,
+                partial=partial,
+                started_at=started_at,
+            )
 
-    found = session.run(work)
-    conflicts = any(step.conflicts for step in found.steps)
+        return session.run(work)
+
+    result = request(CONFIRM_ALL if yes else "")
+    while result.confirmation and not dry_run:
+        _print_losses(result, "would delete")
+        if not (sys.stdin.isatty() and click.confirm("Undo the change?", err=True)):
+            break
+        result = request(result.confirmation, result.revision)
     if output == "json":
-        click.echo(json.dumps(found.to_dict(), indent=2))
-    else:
-        for step in found.steps:
-            _print(step, dry_run=dry_run, stopped=conflicts)
-        if conflicts:
-            click.echo(f"error: change {found.revision} was not undone because of these conflicts", err=True)
-        elif found.undone_by:
-            click.echo(f"change {found.revision} was undone. To redo it, run: steer undo {found.undone_by}")
-    return 0 if found.done or (dry_run and not conflicts) else 1
+        click.echo(json.dumps(result.to_dict(), indent=2))
+    elif dry_run:
+        _print_steps(result, " (dry run)", refused=_has_conflicts(result) and not partial)
+        _print_losses(result, "would delete")
+    elif not result.confirmation:
+        _print_steps(result, "", refused=_has_conflicts(result) and not result.undone_by)
+        if yes or result.forecast_error:
+            _print_losses(result, "deletes")
+        if result.done and result.undone_by:
+            click.echo(f"change {result.revision} was undone. To redo it, run: steer undo {result.undone_by}")
+        elif result.done:
+            click.echo("nothing to undo: the objects are as before, or their controller recreates them")
+    if not dry_run:
+        with suppress(OSError):
+            marker.unlink()
+    if result.done or (dry_run and not any(step.conflicts or step.error for step in result.steps)):
+        return 0
+    click.echo(f"error: change {result.revision} {_failure(result, dry_run=dry_run)}", err=True)
+    return 1
 
 
-def _print(step: Step, *, dry_run: bool, stopped: bool) -> None:
-    about = step.object
-    name = label_of(about.api_version, about.kind, about.name)
-    for conflict in step.conflicts:
-        click.secho(printable(f"{name}: {conflict}"), fg="red")
-    if step.error:
-        click.secho(printable(f"{name}: {step.error}"), fg="red")
-    elif not step.conflicts and not stopped:
-        fields = f": {', '.join(step.fields)}" if step.fields else ""
-        print_line(f"{name} {ACTION_TEXTS[step.action]}{fields}{' (dry run)' if dry_run else ''}")
-        print_warnings(step.warnings)
+def _marker(session: Session, what: tuple[str, ...]) -> Path:
+    """The file that exists from the start of this command until its result has been printed."""
+    cluster = configuration.load(session.config, session.cluster)
+    command = repr((cluster.name, cluster.members, session.namespace, what))
+    return configuration.default_path().with_name(f"undo-{hashlib.sha256(command.encode()).hexdigest()[:16]}")
+
+
+def _started_at(marker: Path, revision: int) -> int:
+    """The revision before this command's first attempt. Without it, a repeat after a lost reply would redo the change."""
+    with suppress(OSError, ValueError):
+        return int(marker.read_text())
+    with suppress(OSError):  # a read-only home directory must not prevent an undo
+        marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        marker.write_text(str(revision))
+    return revision
+
+
+def _has_conflicts(result: Undoing) -> bool:
+    return any(step.conflicts for step in result.steps)
+
+
+def _failure(result: Undoing, *, dry_run: bool) -> str:
+    if dry_run:
+        return "cannot be undone completely"
+    if result.confirmation:
+        return f"was not undone. To confirm it, run: steer undo {result.revision} --yes"
+    if result.undone_by:
+        return (
+            f"was only partly undone. `steer undo {result.revision}` tries the rest again, and "
+            f"`steer undo {result.undone_by}` reverts this undo"
+        )
+    if not _has_conflicts(result):
+        return "was not undone"
+    has_others = any(step.action != "none" and not step.conflicts for step in result.steps)
+    return "was not undone because of these conflicts" + (". --partial reverts the other objects" if has_others else "")
+
+
+def _label(about: ObjectReference) -> str:
+    return label_of(about.api_version, about.kind, about.name)
+
+
+def _print_steps(result: Undoing, suffix: str, *, refused: bool) -> None:
+    for step in result.steps:
+        problems = list(filter(None, (*step.conflicts, step.error)))
+        for problem in problems:
+            click.secho(printable(f"{_label(step.object)}: {problem}"), fg="red")
+        if not problems and not refused:
+            fields = f": {', '.join(step.fields)}" if step.fields else ""
+            print_line(f"{_label(step.object)} {ACTION_TEXTS[step.action]}{fields}{suffix}")
+            print_warnings(step.warnings)
+
+
+def _print_losses(result: Undoing, verb: str) -> None:
+    if result.losses or result.hidden_losses:
+        click.echo(f"Undoing change {result.revision} {verb}:", err=True)
+    for loss in result.losses:
+        place = f" in {loss.object.namespace}" if loss.object.namespace else ""
+        click.echo(printable(f"  {_label(loss.object)}{place}: {loss.reason}"), err=True)
+    if result.hidden_losses:
+        click.echo(f"  objects that you are not allowed to read: {result.hidden_losses}", err=True)
+    if result.forecast_error:
+        print_warnings([f"cannot predict the effects of the undo: {result.forecast_error}"])

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from unittest.mock import AsyncMock
+
 import pytest
 
 from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
+from control.api.simulations import UndoForecast
 from control.identity import AUTHENTICATED, MASTERS, Caller
 from control.store.local import LocalStore
 from steersman import AsyncClient
@@ -23,6 +26,7 @@ class ApiUnderTest:
         self.leadership = Leadership("local", alone=True)
         self.context = ApiContext(self.store, self.leadership, self.clock, SeededEntropy(7))
         self.handlers = Handlers(self.context)
+        self.handlers.simulations.forecast_undo = AsyncMock(return_value=UndoForecast())  # see tests/sim/undo
         self.admin = Caller("admin", frozenset((MASTERS, AUTHENTICATED)))
         self.client = self.client_of(self.admin)
 

@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.insight import changes, trace, undo
-from control.insight.undo import Inverse
+from control.insight import changes, trace
+from control.insight.undo.plan import Inverse, inverse
 from steersman.changes import LAST_APPLIED
 from tests.unit.control.insight.why.world import World, pod
 
@@ -18,7 +18,7 @@ CONFIG = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {colour:
 def undoing(world: World, revision: int) -> list[Inverse]:
     found = changes.change(world.view(), revision)
     assert found is not None
-    return undo.inverse(world.view(), found)
+    return inverse(world.view(), found)
 
 
 def test_the_writes_of_a_command_belong_together_and_others_do_not() -> None:
@@ -107,12 +107,25 @@ def test_a_deleted_namespace_comes_back_with_what_nobody_else_makes() -> None:
     ]
 
 
-def test_a_new_namespace_is_not_deleted_with_what_others_put_into_it() -> None:
+def test_a_removed_item_returns_to_its_place_in_a_list() -> None:
+    def with_steps(*names: str) -> dict[str, Any]:
+        spec = {"initContainers": [{"name": name} for name in names]}
+        return {"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "t"}, "template": {"spec": spec}}
+
     world = World()
-    revision = world.put("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
-    world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: c, namespace: shop}}", "user:bob")
-    (found,) = undoing(world, revision)
-    assert found.step.conflicts == ("it contains ConfigMap c, which was created by another change",)
+    world.put(with_steps("backup", "migrate"))
+    revision = world.put(with_steps("migrate"))
+    world.put(with_steps("migrate", "verify"), "user:bob")
+    assert undoing(world, revision)[0].document["template"] == with_steps("backup", "migrate", "verify")["template"]
+
+
+def test_an_edit_between_two_writes_of_a_change_is_kept() -> None:
+    world = World()
+    world.put(CONFIG % ("c", "red"))
+    revision = world.put(CONFIG % ("c", "blue"))
+    world.change("ConfigMap", "c", "user:bob", data={"colour": "blue", "size": "small"})
+    world.put((CONFIG % ("c", "green")).replace("big", "small"), cause=revision)
+    assert undoing(world, revision)[0].document["data"] == {"colour": "red", "size": "small"}
 
 
 def test_a_trace_has_each_step_from_the_change_to_the_first_readiness() -> None:

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from control import views
-from control.insight import changes, undo
 from steersman._shared import localvolumes as local
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
 
@@ -95,18 +94,11 @@ def test_an_eviction_names_the_setting_to_change(message: str, remedy: str) -> N
 
 
 @pytest.mark.parametrize(("policy", "remedy"), [("", RESTORE), ("Delete", RESTORE), ("Retain", "steer patch pv v")])
-def test_why_and_undo_say_what_became_of_a_deleted_claims_data(policy: str, remedy: str) -> None:
+def test_why_says_what_became_of_a_deleted_claims_data(policy: str, remedy: str) -> None:
     world = with_claim(phase="Pending")
     if policy:
         add_volume(world, policy)
     assert remedy in world.why(CLAIM, "notes").remedy
-    revision = world.delete(CLAIM, "notes")
-    change = changes.change(world.view(), revision)
-    assert change is not None
-    plan = undo.inverse(world.view(), change)
-    assert remedy in undo.with_warnings(world.view(), plan)[0].step.warnings[0]
-    world.forbidden.add("persistentvolumes")
-    assert RESTORE in undo.with_warnings(world.view(), plan)[0].step.warnings[0]
 
 
 @pytest.mark.parametrize("others", [0, 1, 2])

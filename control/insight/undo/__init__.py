@@ -1,0 +1,12 @@
+"""Decides what an undo writes, and what it would destroy. `control.api.writes.undoing` carries it out.
+
+    timeline   the history of one object
+    attempts   which change a request means, and whether an earlier undo of it was interrupted
+    cascade    the objects that were deleted as a result of a change
+    fields     reverts the fields of one write
+    plan       the inverse of a whole change
+    volumes    reconnects recreated claims to their data
+    losses     the deletions that need the user's confirmation
+
+These modules read an unrestricted view. The caller's permissions are applied to their results.
+"""

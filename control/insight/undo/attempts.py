@@ -1,0 +1,60 @@
+"""Decides which change a request means, and finds an earlier undo of that change that was interrupted."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from control.insight import changes
+from control.insight.changes import Change
+from control.insight.undo import fields
+from control.insight.undo.cascade import is_cleaner
+from control.insight.undo.plan import Inverse
+from control.insight.undo.timeline import change_undone_by, is_terminating, timeline_of
+from control.insight.why.story import is_person
+from control.insight.why.view import View
+
+Planner = Callable[[View, Change, Change | None], Sequence[Inverse]]
+
+
+def last_change(view: View, key: str, plan: Planner, started_at: int) -> int:
+    """A revision of an object's last change; 0 if there is none.
+
+    An interrupted undo stands for the change that it was undoing, so that the same command continues it. So does
+    a finished undo after the revision `started_at`, at which the client began an attempt whose result it never got.
+    """
+    revision = _last_write(view, key)
+    last = changes.change(view, revision)
+    original = changes.change(view, change_undone_by(last.actor)) if last else None
+    if original is None or not (0 < started_at < revision or interrupted_attempt(view, original, plan) == last):
+        return revision
+    return original.revision if any(entry.key == key for entry in plan(view, original, last)) else revision
+
+
+def interrupted_attempt(view: View, change: Change, plan: Planner) -> Change | None:
+    """The latest undo of a change, if it was incomplete and has not been undone itself."""
+    attempt = _latest_undo(view, change)
+    if attempt is None or _latest_undo(view, attempt) is not None:
+        return None
+    remaining = plan(view.at(attempt.writes[-1].revision), change, attempt)
+    return attempt if any(entry.is_due or entry.step.error or entry.step.conflicts for entry in remaining) else None
+
+
+def _latest_undo(view: View, change: Change) -> Change | None:
+    writes = list(view.search(change.revision, lambda _, cause: change_undone_by(cause.actor) == change.revision))
+    return changes.change(view, writes[-1].revision) if writes else None
+
+
+def _last_write(view: View, key: str) -> int:
+    """The write that deleted an object, or else the last edit by a user, or else the write that created it."""
+    timeline = timeline_of(view, key)
+    if timeline is None:
+        return 0
+    for version in reversed(timeline.versions):
+        if version.starts_deletion and (is_person(version.actor) or is_cleaner(version.actor)):
+            return version.revision
+        if version.after is None or is_terminating(version.after) or not is_person(version.actor):
+            continue
+        before, after = (fields.user_fields(timeline.resource, state) for state in (version.before, version.after))
+        if before != after:
+            return version.revision
+    return timeline.versions[0].revision

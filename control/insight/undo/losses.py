@@ -1,0 +1,96 @@
+"""Selects the deletions of an undo that need confirmation: data, and objects that the change did not create."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from control.insight.changes import Change
+from control.insight.undo.plan import TRASH, Inverse
+from control.insight.undo.timeline import CLAIMS, VOLUMES, Document, Timeline, owners_of, timeline_of, versions_of
+from control.insight.undo.volumes import fate_of_data
+from control.insight.why.story import is_person, writer
+from control.insight.why.view import View
+
+_WITH_DATA: Final = (
+    VOLUMES,
+    TRASH,
+    "volumesnapshots.snapshot.storage.k8s.io",
+    "volumesnapshotcontents.snapshot.storage.k8s.io",
+)
+
+
+class Doomed(NamedTuple):
+    """An object that an undo would delete."""
+
+    timeline: Timeline
+    uid: str
+    reason: str
+
+
+def losses(view: View, change: Change, plan: Sequence[Inverse], removed: Sequence[str], since: int) -> list[Doomed]:
+    """The losses of a plan. `removed` are the keys that it removed in a simulation of the revision `since`."""
+    planned = {entry.key: entry.uid for entry in plan if entry.step.action == "delete"}
+    timelines = filter(None, (timeline_of(view, key) for key in (*planned, *removed, *_reclaimed(view, plan))))
+    doomed = {timeline.key: (timeline, timeline.now) for timeline in timelines if timeline.now}
+    gone = {*doomed, *(document["metadata"]["uid"] for _, document in doomed.values())}
+    recent = view.search(since, lambda _, cause: is_person(cause.actor)) if doomed else ()
+    for timeline, _ in versions_of(view, recent):  # written while the simulation ran
+        if timeline.now and timeline.containers(timeline.now) & gone:
+            doomed[timeline.key] = timeline, timeline.now
+            gone.add(timeline.now["metadata"]["uid"])
+    return [
+        Doomed(timeline, document["metadata"]["uid"], reason)
+        for timeline, document in (doomed[key] for key in sorted(doomed))
+        if not (timeline.resource.qualified == VOLUMES and document["spec"].get("claimRef", {}).get("uid") in gone)
+        and (reason := _reason(view, change, timeline, document, planned))
+    ]
+
+
+def confirmation_of(change: Change, plan: Sequence[Inverse], doomed: Sequence[Doomed], *, simulated: bool) -> str:
+    """The token that confirms exactly these losses; "" if the undo needs no confirmation."""
+    if not doomed and (simulated or not any(map(_may_delete, plan))):
+        return ""
+    facts = change.revision, simulated, [(loss.uid, loss.reason) for loss in doomed]
+    return hashlib.sha256(repr(facts).encode()).hexdigest()[:16]
+
+
+def _may_delete(entry: Inverse) -> bool:
+    """Whether an entry can lead to deletions. The others may proceed without a forecast."""
+    step = entry.step
+    if step.action != "change":
+        return step.action == "delete"
+    return step.object.kind in ("StatefulSet", "Node", "Pod", "Job") or any(
+        path.startswith(("metadata.ownerReferences", "metadata.finalizers")) for path in step.fields
+    )
+
+
+def _reclaimed(view: View, plan: Sequence[Inverse]) -> Iterator[str]:
+    """Released volumes that get the reclaim policy Delete back. Their storage drivers are not simulated."""
+    for entry in plan:
+        if entry.document is not None and "spec.persistentVolumeReclaimPolicy" in entry.step.fields:
+            volume = view.get("v1/PersistentVolume", "", entry.step.object.name) or {}
+            is_released = volume.get("status", {}).get("phase") == "Released"
+            if is_released and entry.document["spec"].get("persistentVolumeReclaimPolicy") == "Delete":
+                yield entry.key
+
+
+def _reason(view: View, change: Change, timeline: Timeline, document: Document, planned: Mapping[str, str]) -> str:
+    """Why the deletion of an object needs confirmation; "" if it does not."""
+    creation, is_generated = timeline.creation, timeline.is_generated(document)
+    if timeline.resource.qualified == CLAIMS and not is_generated:
+        return fate_of_data(view, document)
+    if timeline.resource.qualified == TRASH and timeline.key not in planned:
+        return ""  # its data has been restored
+    if timeline.resource.qualified in _WITH_DATA:
+        return "its data may be erased"
+    if timeline.key in planned:
+        return ""
+    if timeline.is_namespace_default:
+        return "" if is_generated else "it has been edited"
+    if creation is not None and is_person(creation.actor):
+        return f"{writer(creation.actor)} created it (revision {creation.revision})"
+    is_older = creation is None or creation.revision < change.revision
+    is_adopted = is_older and any(owner["uid"] in planned.values() for owner in owners_of(document))
+    return "" if is_generated and not is_adopted else "the change did not create it"

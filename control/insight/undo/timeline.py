@@ -1,0 +1,193 @@
+"""The history of one object, including an object whose CustomResourceDefinition has been deleted."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, Final
+
+import msgspec
+
+from control.admission.serviceaccount import DEFAULT_ACCOUNT, ROOT_CA
+from control.insight.why.source import Written
+from control.insight.why.story import is_person, writer
+from control.insight.why.view import View
+from control.registry import Resource
+from control.registry.custom.definitions import DEFINITIONS
+from control.store.history import PastWrite
+from steersman.types.core import ObjectReference
+
+Document = dict[str, Any]
+
+CLAIMS: Final = "persistentvolumeclaims"
+VOLUMES: Final = "persistentvolumes"
+JOBS: Final = "jobs.batch"
+NAMESPACE_DEFAULTS: Final = (("serviceaccounts", DEFAULT_ACCOUNT), ("configmaps", ROOT_CA))
+_RECREATED_BY_CONTROLLER: Final = (
+    "pods",
+    "replicasets.apps",
+    "controllerrevisions.apps",
+    "endpointslices.discovery.k8s.io",
+)
+_MAINTAINED: Final = ("endpoints", "leases.coordination.k8s.io", "ipaddresses.networking.k8s.io")
+_UNDO_ACTOR: Final = re.compile(r"user:.*/undo-([0-9]{1,18})")
+
+
+def undo_actor(revision: int) -> str:
+    """The actor of the writes that undo a change. It names the change, so that an interrupted undo can continue."""
+    return f"undo-{revision}"
+
+
+def change_undone_by(actor: str) -> int:
+    """The change that a stored actor was undoing; 0 for any other actor."""
+    match = _UNDO_ACTOR.fullmatch(actor)
+    return int(match[1]) if match else 0
+
+
+def is_terminating(document: Document) -> bool:
+    """Whether the deletion of an object has been requested."""
+    return "deletionTimestamp" in document["metadata"]
+
+
+def owners_of(document: Document) -> list[Document]:
+    """The owner references of an object."""
+    return list(document["metadata"].get("ownerReferences") or ())
+
+
+@dataclass(frozen=True)
+class Version:
+    """One write of an object."""
+
+    write: PastWrite
+    previous_write: PastWrite | None
+
+    @property
+    def revision(self) -> int:
+        return self.write.kv.mod_revision
+
+    @property
+    def actor(self) -> str:
+        return self.write.cause.actor
+
+    @cached_property
+    def before(self) -> Document | None:
+        """The object before the write. None if it did not exist, or if that state is no longer in the history."""
+        return _document(self.previous_write)
+
+    @cached_property
+    def after(self) -> Document | None:
+        return _document(self.write)
+
+    @property
+    def creates(self) -> bool:
+        return not self.write.deleted and self.write.kv.create_revision == self.revision
+
+    @property
+    def starts_deletion(self) -> bool:
+        was_alive = self.before is None or not is_terminating(self.before)
+        return was_alive and (self.after is None or is_terminating(self.after))
+
+    def blame(self) -> str:
+        """The conflict that this write causes."""
+        return f"{writer(self.actor)} has changed it since (revision {self.revision})"
+
+
+@dataclass(frozen=True)
+class Timeline:
+    """The retained writes of one store key, oldest first. There is at least one."""
+
+    key: str
+    resource: Resource
+    namespace: str
+    name: str
+    versions: Sequence[Version]
+
+    @property
+    def now(self) -> Document | None:
+        return self.versions[-1].after
+
+    @property
+    def creation(self) -> Version | None:
+        """The write that created the newest object of this name, if it is still in the history."""
+        return next((version for version in reversed(self.versions) if version.creates), None)
+
+    @property
+    def is_restored(self) -> bool:
+        """Whether the object exists, and an undo created it."""
+        return self.now is not None and self.creation is not None and change_undone_by(self.creation.actor) > 0
+
+    @property
+    def is_namespace_default(self) -> bool:
+        return (self.resource.qualified, self.name) in NAMESPACE_DEFAULTS
+
+    @cached_property
+    def reference(self) -> ObjectReference:
+        document = next(filter(None, (version.after for version in reversed(self.versions))), {})
+        return ObjectReference(
+            api_version=document.get("apiVersion", self.resource.api_version),
+            kind=document.get("kind", self.resource.kind),
+            namespace=self.namespace,
+            name=self.name,
+        )
+
+    def at(self, revision: int) -> Version | None:
+        return next((version for version in self.versions if version.revision == revision), None)
+
+    def edits_after(self, revision: int) -> list[Version]:
+        """The later writes of users."""
+        return [version for version in self.versions if version.revision > revision and is_person(version.actor)]
+
+    def containers(self, document: Document) -> set[str]:
+        """The objects whose deletion deletes this one: its namespace and definition by key, and its owners by UID."""
+        keys = {f"/core/namespaces/{self.namespace}", DEFINITIONS.key("", self.resource.qualified)}
+        return keys | {owner["uid"] for owner in owners_of(document)}
+
+    def is_generated(self, document: Document) -> bool:
+        """Whether a controller creates this object again whenever it is needed."""
+        resource = self.resource.qualified
+        controller = next((owner for owner in owners_of(document) if owner.get("controller")), None)
+        if resource == CLAIMS:  # the claim of an ephemeral volume
+            return bool(controller and controller["kind"] == "Pod" and self.name.startswith(f"{controller['name']}-"))
+        if resource == JOBS:  # an operator would run its finished Job again
+            return controller is not None and controller["kind"] == "CronJob"
+        if resource in _RECREATED_BY_CONTROLLER:
+            return controller is not None
+        if (resource, self.name) == ("serviceaccounts", DEFAULT_ACCOUNT):
+            customized = document["metadata"].keys() & {"labels", "annotations"}
+            return not customized and document.keys() <= {"apiVersion", "kind", "metadata"}
+        return self.is_namespace_default or (resource in _MAINTAINED and not self.edits_after(0))
+
+
+def timeline_of(view: View, key: str) -> Timeline | None:
+    """The history of a key. None for events, and for keys that are not objects."""
+    place = view.place_of(key) or _unserved_place(key)
+    writes = list(reversed(view.writes(*place))) if place is not None and place[0].prefix != "/core/events/" else []
+    if place is None or not writes:
+        return None
+    return Timeline(key, *place, list(map(Version, writes, [None, *writes])))
+
+
+def versions_of(view: View, writes: Iterable[Written]) -> Iterator[tuple[Timeline, Version]]:
+    """What some revisions did to each object."""
+    timelines: dict[str, Timeline | None] = {}
+    for write in writes:
+        for key in write.keys:
+            if key not in timelines:
+                timelines[key] = timeline_of(view, key)
+            if (timeline := timelines[key]) and (version := timeline.at(write.revision)):
+                yield timeline, version
+
+
+def _unserved_place(key: str) -> tuple[Resource, str, str] | None:
+    """A stand-in for a custom resource without a definition. It is sufficient to read history and check permissions."""
+    match key.split("/"):
+        case ["", group, plural, *namespace, name] if "." in group:
+            resource = replace(DEFINITIONS, group=group, plural=plural, kind=plural, namespaced=bool(namespace))
+            return resource, "".join(namespace), name
+    return None
+
+
+def _document(write: PastWrite | None) -> Document | None:
+    return msgspec.json.decode(write.kv.value) if write is not None and not write.deleted else None

@@ -1,0 +1,137 @@
+"""Reconnects recreated claims to their data, and reports the data that is gone.
+
+A recreated claim names its former volume, so it never starts empty. The binder restores that volume from the trash.
+A retained volume, and the trash of a recreated namespace, still name a former UID, and need a patch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
+
+from control.insight.changes import Change
+from control.insight.undo.plan import Inverse
+from control.insight.undo.timeline import Document, Timeline, is_terminating, timeline_of
+from control.insight.why.view import View
+from steersman._shared import trash
+from steersman._shared.durations import human_duration
+from steersman._shared.localvolumes import PROVISIONED_BY
+from steersman.types import Namespace
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman.undoing import Step
+
+MayPatch = Callable[[Timeline], bool]
+
+_CLAIMS: Final = "/core/persistentvolumeclaims/"
+_VOLUMES: Final = "/core/persistentvolumes/"
+_TRASH: Final = f"/{trash.GROUP}/{trash.TrashedVolume.PLURAL}/"
+
+
+def fate_of_data(view: View, claim: Document) -> str:
+    """What happens to the data of a claim that is deleted."""
+    volume = view.get(PersistentVolume, "", claim["spec"].get("volumeName", ""))
+    if volume is None:
+        return "any data that it has by then may be erased"
+    if volume.spec.persistent_volume_reclaim_policy == "Retain":
+        return f"its data stays in the released volume {volume.name}"
+    if period := _trash_period(view, volume):
+        return f"its data goes to the trash for up to {human_duration(period)}"
+    return "its data is erased"
+
+
+def with_data(view: View, change: Change, plan: Sequence[Inverse], may_patch: MayPatch) -> list[Inverse]:
+    """A plan with the patches that its claims need, and with an error for each claim that does not get its data."""
+    entries = {entry.key: _without_reclaimed_volume(entry) for entry in plan}
+    for entry in plan:
+        timeline = timeline_of(view, entry.key) if entry.key.startswith(_CLAIMS) else None
+        if timeline is None or entry.step.action == "delete":
+            continue
+        if entry.step.action == "create" and timeline.now and is_terminating(timeline.now):
+            fate = fate_of_data(view, timeline.now)
+            reason = f"it is still terminating. When no pod uses it any more, {fate}. Only then can undo recreate it"
+            entries[entry.key] = entry.with_step(conflicts=(reason,))
+            continue
+        is_back = (
+            timeline.is_restored and timeline.creation is not None and timeline.creation.revision > change.revision
+        )
+        document = entry.document if entry.step.action == "create" else timeline.now if is_back else None
+        if document is None or not (claim := PersistentVolumeClaim.from_dict(document)).spec.volume_name:
+            continue
+        if volume := entries.get(_VOLUMES + claim.spec.volume_name):
+            if volume.step.action == "create":
+                continue
+            if volume.step.error:
+                del entries[volume.key]  # the claim's entry reports on the data
+        entries |= {fix.key: fix for fix in _reconnect(view, entry, claim, entries, may_patch)}
+    return list(entries.values())
+
+
+def _without_reclaimed_volume(entry: Inverse) -> Inverse:
+    """A volume whose provisioner deleted it is not recreated: it would be empty."""
+    if entry.key.startswith(_VOLUMES) and entry.step.action == "create" and entry.document is not None:
+        volume = PersistentVolume.from_dict(entry.document)
+        if PROVISIONED_BY in volume.metadata.annotations and volume.spec.persistent_volume_reclaim_policy == "Delete":
+            error = "not recreated, because its data was deleted with it. Look for the data in `steer volume list`"
+            return Inverse(entry.key, Step(object=entry.step.object, action="none", error=error))
+    return entry
+
+
+def _reconnect(
+    view: View, entry: Inverse, claim: PersistentVolumeClaim, plan: Mapping[str, Inverse], may_patch: MayPatch
+) -> Iterator[Inverse]:
+    """The new or changed entries for one recreated claim."""
+    name = claim.spec.volume_name
+    timeline, trashed = timeline_of(view, _VOLUMES + name), timeline_of(view, _TRASH + name)
+    volume = PersistentVolume.from_dict(timeline.now) if timeline and timeline.now else None
+    holder = volume.spec.claim_ref if volume else None
+    namespace = plan.get(f"/core/namespaces/{claim.namespace}")
+    if volume and not volume.deleting and (holder is None or (claim.uid and holder.uid == claim.uid)):
+        return
+    if trashed and trashed.now:
+        yield from _from_trash(view, entry, claim, trashed, namespace if may_patch(trashed) else None)
+    elif timeline is None or volume is None or holder is None:
+        yield _without_data(entry, f"volume {name} has been erased")
+    elif (holder.namespace, holder.name) != (claim.namespace, claim.name):
+        yield _without_data(entry, f"volume {name} now belongs to another claim")
+    elif not holder.uid:
+        return
+    elif _trash_period(view, volume):
+        if namespace is not None:
+            yield entry.with_step(conflicts=("its volume is still being moved to the trash: try again",))
+    elif volume.deleting or volume.spec.persistent_volume_reclaim_policy == "Delete":
+        yield _without_data(entry, f"volume {name} is being erased")
+    elif may_patch(timeline) and timeline.key not in plan:
+        step = Step(object=timeline.reference, action="change", fields=("spec.claimRef.uid",))
+        yield Inverse(timeline.key, step, volume.uid, patch={"spec": {"claimRef": {"uid": None}}})
+    else:
+        command = f"""steer patch pv {name} -p '{{"spec":{{"claimRef":{{"uid":null}}}}}}'"""
+        yield entry.with_step(
+            error=f"its data was retained, but it stays Pending until an administrator runs: {command}"
+        )
+
+
+def _from_trash(
+    view: View, entry: Inverse, claim: PersistentVolumeClaim, timeline: Timeline, recreated_namespace: Inverse | None
+) -> Iterator[Inverse]:
+    trashed = trash.TrashedVolume.from_dict(timeline.now or {})
+    namespace = view.get(Namespace, "", claim.namespace)
+    namespace_uid = namespace.uid if namespace else ""
+    is_reassigned = recreated_namespace is not None and trashed.claim == claim.key
+    if problem := trash.restore_problem(trashed, claim, trashed.spec.namespace_uid if is_reassigned else namespace_uid):
+        yield _without_data(entry, problem)
+    elif recreated_namespace is not None and trashed.spec.namespace_uid != namespace_uid:
+        step = Step(object=timeline.reference, action="change", fields=("spec.namespaceUID",))
+        yield Inverse(timeline.key, step, trashed.uid, patch={"spec": {"namespaceUID": recreated_namespace.uid}})
+
+
+def _without_data(entry: Inverse, cause: str) -> Inverse:
+    about = entry.step.object
+    return entry.with_step(
+        error=f"its data cannot be brought back, so the recreated claim stays Pending: {cause}. Restore a backup with "
+        f"`steer backup restore --claim {about.namespace}/{about.name}`"
+    )
+
+
+def _trash_period(view: View, volume: PersistentVolume) -> float:
+    storage_class = view.get(StorageClass, "", volume.spec.storage_class_name)
+    return trash.period_of(volume, storage_class, view.get(Namespace, "", trash.SETTINGS_NAMESPACE))

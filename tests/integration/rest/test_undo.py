@@ -1,0 +1,62 @@
+"""`steer undo` against a real member: its confirmation, and its repetition after an interruption."""
+
+import asyncio
+import itertools
+import os
+import pty
+import sys
+from contextlib import contextmanager
+from functools import partial
+
+import pytest
+
+from steersman import config as configuration
+from steersman.cli.main import main
+from steersman.config import ClusterConfig
+from tests.interruptions import Scenario, interrupt_each_step, run
+
+
+@pytest.fixture
+def env(cluster, place, tmp_path):
+    cluster.tls("admin")
+    files = cluster.folder / "ca" / "ca.crt", cluster.folder / "admin.crt", cluster.folder / "admin.key"
+    config = ClusterConfig("test", (cluster.members[0].config.grpc_listen,), *files, place.rpartition("/")[2])
+    configuration.save(config, tmp_path / "config")
+    return {"STEERSMAN_CONFIG": str(tmp_path / "config")}
+
+
+def agree_at_a_terminal(*arguments):
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, b"y\n")
+    sys.stdin, sys.argv = os.fdopen(terminal), ["steer", *arguments]
+    main()
+
+
+async def test_a_claim_is_deleted_only_after_confirmation(rest, place, env):
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    await rest.made(f"{place}/persistentvolumeclaims", {"metadata": {"name": "rows"}, "spec": spec})
+    refused = await asyncio.to_thread(run, ["undo", "pvc/rows"], env)
+    assert refused.status == 1
+    assert "would delete:\n  persistentvolumeclaim/rows" in refused.output
+    assert "--yes" in refused.output
+    assert "cannot predict" not in refused.output
+    agreed = await asyncio.to_thread(run, partial(agree_at_a_terminal, "undo", "pvc/rows"), env)
+    assert (agreed.status, "persistentvolumeclaim/rows deleted" in agreed.output) == (0, True), agreed.output
+
+
+async def test_a_repeat_after_a_lost_reply_does_not_redo_the_change(env):
+    names = (f"c{number}" for number in itertools.count())
+
+    @contextmanager
+    def prepare():
+        name = next(names)
+        assert run(["create", "configmap", name], env).status == 0
+        yield Scenario(["undo", f"cm/{name}"], env=env, state=lambda: run(["get", f"cm/{name}"], env).status)
+
+    await asyncio.to_thread(
+        interrupt_each_step,
+        prepare,
+        sample=0,
+        where=lambda point: point.step != "exit",  # the result has been printed, so a repeat is a redo
+        always=["lost-reply at Objects.Undo #1"],
+    )
