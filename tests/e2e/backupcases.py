@@ -126,7 +126,7 @@ class Cases:
             ref["uid"] for claim in client.list("pvc", "copy").items for ref in claim["metadata"]["ownerReferences"]
         }
         assert owners == {client.get("statefulsets", "app", "copy")["metadata"]["uid"]}
-        assert not client.list("jobs", "copy").items
+        assert not client.list("pods", "copy", labels="job-name").items
         assert client.get("example.com/v1/Widget", "w", "copy")
         client.delete("namespaces", "copy")
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from lab.drill.applications import BUSYBOX, stateful_set
 from steersman.types import Pod
 from tests.e2e.raised import Document, Lab, eventually
+from tests.restic import create_repository
 
 HOOK = "{}.hook.backup.velero.io/command"
 
@@ -27,6 +28,7 @@ def database() -> Document:
 
 def repository_flags(directory: Path) -> tuple[str, ...]:
     (directory / "password").write_text("correct horse")
+    create_repository(directory / "repository", "correct horse")
     return (
         "--repo",
         str(directory / "repository"),
@@ -34,6 +36,18 @@ def repository_flags(directory: Path) -> tuple[str, ...]:
         str(directory / "password"),
         "--restic-flag=--no-cache",
     )
+
+
+def start_database(lab: Lab, namespace: str) -> str:
+    """Start a pod whose volume holds one row. Returns the volume's name."""
+    lab.apply(database(), namespace=namespace)
+    lab.wait_count(namespace, "", 1)
+    lab.in_pod(namespace, "db-0", "echo saved >/data/rows")
+    volume = lab.client.get("persistentvolumeclaims", "data-db-0", namespace)["spec"]["volumeName"]
+    eventually(
+        lambda: "steersman.io/layout" in str(lab.client.get("persistentvolumes", volume)), "the volume is reported"
+    )
+    return volume
 
 
 def scale(lab: Lab, namespace: str, replicas: int) -> None:
@@ -50,20 +64,19 @@ def test_a_backup_restores_a_claim_and_a_namespace_and_a_volume_moves(lab: Lab, 
     def node() -> str:
         return lab.client.get(Pod, "db-0", namespace).spec.node_name
 
-    lab.apply(database(), namespace=namespace)
-    lab.wait_count(namespace, "", 1)
-    lab.in_pod(namespace, "db-0", "echo saved >/data/rows")
-    volume = lab.client.get("persistentvolumeclaims", "data-db-0", namespace)["spec"]["volumeName"]
-    eventually(
-        lambda: "steersman.io/layout" in str(lab.client.get("persistentvolumes", volume)), "the volume is reported"
-    )
-
+    volume = start_database(lab, namespace)
     lab.steer("-n", namespace, "image", "tag", BUSYBOX, "own:1")
     created = backup("create", "-o", "json")
     assert created.returncode == 0, created.stderr
     assert f"{namespace}/data-db-0" in [saved["claim"] for saved in json.loads(created.stdout)["volumes"]]
     assert lab.in_pod(namespace, "db-0", "cat /data/hooks; echo newer >/data/rows") == "pre\npost\n"
     assert "steersman_backup_last_success_timestamp_seconds 1." in lab.page("/metrics")
+
+    # The latest backup is partial, so the restores below must take the data from the first.
+    lab.client.patch(Pod, "db-0", {"metadata": {"annotations": {HOOK.format("pre"): "false"}}}, namespace)
+    partial = json.loads(backup("create", "-o", "json").stdout)["id"]
+    refused = backup("restore", partial, "--namespace", namespace)
+    assert (refused.returncode, json.loads(created.stdout)["id"] in refused.stderr) == (1, True), refused.stderr
 
     claim = f"{namespace}/data-db-0"
     assert "--overwrite" in backup("restore", "--claim", claim).stderr
@@ -105,7 +118,7 @@ def test_permission_to_read_everything_includes_neither_keys_nor_volume_data(
         refusal = lab.run("--as", "reader", "backup", "create", *repository_flags(tmp_path))
         assert "Forbidden" in refusal.stderr
         assert "export" in refusal.stderr
-        assert not (tmp_path / "repository").exists()
+        assert not any((tmp_path / "repository/snapshots").iterdir())
 
         lab.apply(database(), namespace=namespace)
         lab.wait_count(namespace, "", 1)

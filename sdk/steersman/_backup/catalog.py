@@ -102,6 +102,9 @@ class Manifest(msgspec.Struct, rename="camel"):
     def parts(self) -> list[Part]:
         return [*(volume.part for volume in self.volumes), *([self.images] if self.images else [])]
 
+    def volume(self, name: str) -> SavedVolume | None:
+        return next((volume for volume in self.volumes if volume.name == name), None)
+
 
 class Summary(msgspec.Struct, frozen=True):
     """What the tags of a backup's last restic snapshot say about it."""

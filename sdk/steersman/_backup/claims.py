@@ -1,6 +1,7 @@
 """Gives one volume or claim its saved data.
 
-The data is on the node before a new claim or PersistentVolume is created, so no pod can start on an empty volume.
+A new claim names a PersistentVolume that is created only when the data is on the node, so no pod can start on an empty
+volume. The claim has the annotation `RESTORING` until it is bound, and a repeated restore continues with the same volume.
 """
 
 from __future__ import annotations
@@ -8,12 +9,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import Any
+from typing import Any, Final
 
 from steersman import quantity
-from steersman._backup import objects
 from steersman._backup.catalog import Backup, SavedVolume
 from steersman._backup.restic import BackupError
 from steersman._backup.selection import label, of_kind
@@ -27,6 +27,8 @@ from steersman.clock import SystemEntropy
 from steersman.types import Node
 
 Document = dict[str, Any]
+
+RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
 
 
 @dataclass(slots=True)
@@ -42,21 +44,21 @@ class VolumeRestorer:
     progress: Progress
     target: str = ""
     overwrite: bool = False
-    _successors: dict[str, str] = field(default_factory=dict)  # by lost node, so that a pod's volumes stay together
 
     def _destination(self, nodes: dict[str, Node], home: str) -> Node:
         if self.target or home in nodes:
             return placement.ready_node(nodes, self.target or home)
-        if home not in self._successors:
-            taken = list(self._successors.values())
-            self._successors[home] = min(placement.schedulable(nodes), key=taken.count)
-        return nodes[self._successors[home]]
+        # Every run chooses the same successor for a lost node, so that a pod's volumes stay together.
+        saved_nodes = sorted({home, *(node["metadata"]["name"] for node in of_kind(self.backup.objects, "Node"))})
+        candidates = placement.schedulable(nodes)
+        return nodes[candidates[saved_nodes.index(home) % len(candidates)]]
 
-    async def _send(self, saved: SavedVolume, volume: Document, node: Node) -> str:
-        """Put the saved data on a node. Returns its layout there."""
-        original = self._saved_document(saved)["spec"]
-        if original["volumeMode"] != volume["spec"]["volumeMode"]:
-            raise BackupError(f"the saved volume has volumeMode {original['volumeMode']}, unlike the claim")
+    async def _node_for(self, saved: SavedVolume) -> Node:
+        return self._destination({node.name: node for node in (await self.client.list(Node)).items}, saved.node)
+
+    async def _send(self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False) -> str:
+        """Put the saved data on a node. Returns its layout there. `is_own_copy`: data at that place is an earlier run's."""
+        self._check_mode(saved, volume)
 
         async def archive() -> AsyncGenerator[bytes, None]:
             self.progress.begin(f"restoring {label(saved.name, saved.claim)} on {node.name}", saved.part.size)
@@ -73,8 +75,13 @@ class VolumeRestorer:
 
         async with aclosing(archive()) as chunks:
             return await transfer.import_volume(
-                self.client, node.name, volume, chunks, self.progress, overwrite=self.overwrite
+                self.client, node.name, volume, chunks, self.progress, overwrite=self.overwrite or is_own_copy
             )
+
+    def _check_mode(self, saved: SavedVolume, target: Document) -> None:
+        mode = self._saved_document(saved)["spec"]["volumeMode"]
+        if mode != target["spec"]["volumeMode"]:
+            raise BackupError(f"the saved volume has volumeMode {mode}, unlike the claim")
 
     def _saved_document(self, saved: SavedVolume) -> Document:
         return next(d for d in of_kind(self.backup.objects, "PersistentVolume") if d["metadata"]["name"] == saved.name)
@@ -109,43 +116,57 @@ class VolumeRestorer:
             )
         return node.name
 
-    async def into_claim(self, saved: SavedVolume, saved_claim: Document, namespace: str, name: str) -> str:
-        """Restore into a claim, which is created if it does not exist. Raises DataExistsError."""
-        claim = await recovery.get_or_none(self.client, CLAIMS, name, namespace)
-        if claim is not None and claim["metadata"].get("deletionTimestamp"):
-            raise BackupError(f"the claim {namespace}/{name} is being deleted: wait until it is gone, or use --into")
-        volume_name = claim["spec"].get("volumeName", "") if claim else ""
-        if volume_name and (existing := await recovery.get_or_none(self.client, VOLUMES, volume_name)):
-            owner = existing["spec"].get("claimRef") or {}
-            if claim is None or owner.get("uid") != claim["metadata"]["uid"]:
-                raise BackupError(
-                    f"the claim {namespace}/{name} is not bound to its volume {volume_name}: delete the claim first"
-                )
-            return await self.into_volume(saved, existing)
-        volume_name = volume_name or f"pvc-{SystemEntropy().uid()}"
-        new_claim = objects.creatable(saved_claim, namespace)
-        new_claim["metadata"]["name"] = name
-        new_claim["spec"] = {k: v for k, v in new_claim["spec"].items() if not k.startswith("dataSource")}
-        new_claim["spec"]["volumeName"] = volume_name
-        if claim is None:
-            await self.client.create(new_claim, namespace=namespace, dry_run=True)  # a quota may refuse it
-        node = self._destination({node.name: node for node in (await self.client.list(Node)).items}, saved.node)
-        volume = _new_volume(self._saved_document(saved), volume_name, claim or new_claim, node)
-        await self.client.create(volume, dry_run=True)
-        volume["metadata"]["annotations"][local.LAYOUT] = await self._send(saved, volume, node)
-        await self.client.create(volume)
-        if claim is None:
-            await self.client.create(new_claim, namespace=namespace)
+    async def reservation(self, saved: SavedVolume) -> Document:
+        """The merge patch that makes an unbound claim wait for a saved volume's data."""
+        await self._node_for(saved)  # fail before a claim is created or changed
+        return {
+            "metadata": {"annotations": {RESTORING: self.backup.manifest.id}},
+            "spec": {"volumeName": f"pvc-{SystemEntropy().uid()}"},
+        }
+
+    async def into_claim(self, saved: SavedVolume, namespace: str, name: str) -> str:
+        """Restore into an existing claim. Raises DataExistsError."""
+        claim = await self.client.get(CLAIMS, name, namespace)
+        self._check_mode(saved, claim)
+        if not claim["spec"].get("volumeName"):
+            claim = await self.client.patch(CLAIMS, name, await self.reservation(saved), namespace)
+        volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
+        volume = await recovery.get_or_none(self.client, VOLUMES, volume_name)
+        if volume is None:
+            node = await self._create_volume(
+                saved, claim, is_own_copy=bool(awaited) and claim["status"]["phase"] == "Pending"
+            )
+        elif volume["spec"].get("claimRef", {}).get("uid") != claim["metadata"]["uid"]:
+            raise BackupError(
+                f"the claim {namespace}/{name} is not bound to its volume {volume_name}: delete the claim first"
+            )
+        else:
+            try:
+                node = await self.into_volume(saved, volume)
+            except DataExistsError:
+                if awaited != self.backup.manifest.id:
+                    raise
+                node = volume["metadata"]["annotations"][local.SELECTED_NODE]
 
         async def is_bound() -> bool:
-            current = await self.client.get(CLAIMS, name, namespace)
-            if current["spec"].get("volumeName", volume_name) != volume_name:
-                raise BackupError(
-                    f"the claim {namespace}/{name} got another volume meanwhile; the data is in {volume_name}"
-                )
-            return bool(current.get("status", {}).get("phase") == "Bound")
+            return bool((await self.client.get(CLAIMS, name, namespace))["status"]["phase"] == "Bound")
 
         await recovery.until(is_bound, f"the claim {namespace}/{name} is not bound to {volume_name}")
+        if awaited:
+            await self.client.patch(CLAIMS, name, {"metadata": {"annotations": {RESTORING: None}}}, namespace)
+        return node
+
+    async def _create_volume(self, saved: SavedVolume, claim: Document, *, is_own_copy: bool) -> str:
+        node = await self._node_for(saved)
+        volume = _new_volume(self._saved_document(saved), claim["spec"]["volumeName"], claim, node)
+        await self.client.create(volume, dry_run=True)
+        try:
+            volume["metadata"]["annotations"][local.LAYOUT] = await self._send(
+                saved, volume, node, is_own_copy=is_own_copy
+            )
+        except DataExistsError as error:
+            raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
+        await self.client.create(volume)
         return node.name
 
 
@@ -167,5 +188,10 @@ def _new_volume(saved: Document, name: str, claim: Document, node: Node) -> Docu
         spec["nodeAffinity"] = recovery.affinity(node)
     annotations = {key: value for key, value in saved["metadata"]["annotations"].items() if key == local.SIZE}
     annotations |= {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: node.name}
-    metadata = {"name": name, "annotations": annotations, "finalizers": [local.FINALIZER]}
+    metadata = {
+        "name": name,
+        "labels": saved["metadata"].get("labels", {}),
+        "annotations": annotations,
+        "finalizers": [local.FINALIZER],
+    }
     return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}

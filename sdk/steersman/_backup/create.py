@@ -19,7 +19,7 @@ from steersman._backup import catalog, images
 from steersman._backup.catalog import Manifest, Omission, SavedVolume
 from steersman._backup.hooks import Hooks
 from steersman._backup.restic import BackupError, Restic, ResticError
-from steersman._backup.selection import Group, label, select_volumes
+from steersman._backup.selection import NO_DATA_YET, Group, label, select_volumes
 from steersman._shared import backups
 from steersman._shared import localvolumes as local
 from steersman._volumes import transfer
@@ -122,7 +122,7 @@ class Creator:
         try:
             await asyncio.to_thread(images.save, self.registry, self.restic, manifest, self.progress)
         except ApiError as error:
-            manifest.failed.append(Omission("the cluster's images", error.message))
+            manifest.failed.append(Omission(images.ALL, error.message))
 
     async def _save_group(self, group: Group, manifest: Manifest) -> None:
         hooks = None
@@ -142,7 +142,7 @@ class Creator:
                     local.LAYOUT in volume.document["metadata"]["annotations"],
                 )
                 if isinstance(error, transfer.NoDataError) and not used:
-                    manifest.skipped.append(Omission(what, "it has no data yet"))
+                    manifest.skipped.append(Omission(what, NO_DATA_YET))
                 else:
                     manifest.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
         finally:

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
+from itertools import chain
 from pathlib import Path
 from typing import IO, Final, cast
 
 from steersman._backup import catalog
 from steersman._backup.catalog import Backup, Manifest, Omission
-from steersman._backup.restic import Restic
+from steersman._backup.restic import BackupError, Restic
 from steersman._volumes.transfer import Progress
 from steersman.images import archives, transfer
 from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import Reference, parse
 
 FILE: Final = "images.tar"
+ALL: Final = "the cluster's images"  # in a manifest's failures
 
 
 def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress: Progress) -> None:
@@ -38,14 +40,34 @@ def save(registry: ClusterRegistry, restic: Restic, manifest: Manifest, progress
 
 def restore(
     registry: ClusterRegistry, backup: Backup, target: Callable[[Reference], Reference | None], progress: Progress
-) -> list[str]:
-    """Restore the images that the cluster lacks, and return their names. Raises ApiError, BackupError.
+) -> Iterator[str]:
+    """Restore the images that the cluster lacks, and yield their names. Raises ApiError, BackupError.
 
     `target` gives the name under which to restore an image, or None to leave it out.
     """
     present = {str(parse(f"{image.name}:{image.tag}")) for image in registry.list() if not image.missing}
-    targets = {name: target(parse(name)) for name in backup.manifest.image_names}
-    needed = {name: new for name, new in targets.items() if new is not None and str(new) not in present}
+    sources = chain([backup], backup.older(FILE) if backup.is_default else ())
+    first = next((source for source in sources if all(entry.what != ALL for entry in source.manifest.failed)), None)
+    if first is None:
+        raise BackupError(
+            f"backup {backup.manifest.id} failed to save them: restore an older backup, or push them again"
+        )
+    unsaved = [entry.what.removeprefix("image ") for entry in first.manifest.failed if entry.what.startswith("image ")]
+    targets = {str(image): target(image) for image in map(parse, (*first.manifest.image_names, *unsaved))}
+    lacking = {name: new for name, new in targets.items() if new is not None and str(new) not in present}
+    for source in chain([first], sources):
+        needed = {name: lacking.pop(name) for name in source.manifest.image_names if name in lacking}
+        if needed and source is not backup:
+            progress.warn(f"using the older backup {source.manifest.id} for the images {', '.join(needed)}")
+        yield from _load(registry, source, needed, progress)
+        if not lacking:
+            return
+    raise BackupError(
+        f"backup {backup.manifest.id} failed to save {', '.join(lacking)}: restore an older backup, or push them again"
+    )
+
+
+def _load(registry: ClusterRegistry, backup: Backup, needed: Mapping[str, Reference], progress: Progress) -> list[str]:
     part = backup.manifest.images
     if not needed or part is None:
         return []

@@ -2,26 +2,36 @@
 
 Objects and images that exist are never changed. Volume data that exists is replaced only with `overwrite`. So every
 restore can be repeated, and then continues where it failed.
+
+What a partial backup failed to save is restored from the newest older backup that has it, unless the user named the
+backup or asked to overwrite data. Otherwise it is a failure.
 """
 
 from __future__ import annotations
 
 import asyncio
 import difflib
-from collections.abc import Awaitable, Callable, Sequence
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 import msgspec
 
 from steersman._backup import catalog, images, objects
-from steersman._backup.catalog import Backup, Omission
+from steersman._backup.catalog import Backup, Omission, SavedVolume
 from steersman._backup.claims import VolumeRestorer
+from steersman._backup.copies import NamespaceCopy
 from steersman._backup.restic import BackupError
-from steersman._backup.selection import label, of_kind
-from steersman._shared import localvolumes as local
+from steersman._backup.selection import NO_DATA_YET, label, of_kind
+from steersman._backup.writer import ObjectWriter
 from steersman._shared.files import open_atomically
+from steersman._shared.mergepatch import merge_patch
 from steersman._volumes import recovery
+from steersman._volumes.listing import MISSING, compare
+from steersman._volumes.placement import is_provisioned
 from steersman._volumes.recovery import VOLUMES, VolumeError
 from steersman._volumes.transfer import DataExistsError
 from steersman.errors import ApiError
@@ -32,7 +42,12 @@ from steersman.images.reference import Reference
 Document = dict[str, Any]
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
+UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # in a manifest's failures
 MAX_NAMES: Final = 20  # in an error message
+
+
+class UnsavedError(BackupError):
+    """The backup failed to save a volume, and no other backup is used for it."""
 
 
 class Outcome(msgspec.Struct):
@@ -75,23 +90,41 @@ class Restorer:
         self._registry = registry
         self._objects = self._backup.objects
         self._outcome = Outcome(self._backup.manifest.id)
-        self._created: set[tuple[str, str]] = set()  # kind and name
+        self._writer = ObjectWriter(self._client, self._progress.warn)
 
-    async def _images(self, target: Callable[[Reference], Reference | None]) -> None:
+    @contextmanager
+    def _attempt(self, what: str) -> Iterator[None]:
+        """Record a failure of the block, and continue."""
         try:
-            names = await asyncio.to_thread(images.restore, self._registry, self._backup, target, self._progress)
-        except (ApiError, BackupError, OSError) as error:
-            self._outcome.failed.append(Omission("the images", str(error)))
-        else:
-            self._outcome.restored += [f"image {name}" for name in names]
-
-    async def _volume(self, what: str, restoring: Awaitable[str]) -> None:
-        try:
-            self._outcome.restored.append(f"data of {what} on {await restoring}")
+            yield
         except DataExistsError:
             self._outcome.unchanged.append(f"data of {what}")
-        except (ApiError, BackupError, VolumeError) as error:
+        except (ApiError, BackupError, VolumeError, OSError) as error:
             self._outcome.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
+
+    def _restore_images(self, target: Callable[[Reference], Reference | None]) -> None:
+        with self._attempt("the images"):
+            for name in images.restore(self._registry, self._backup, target, self._progress):
+                self._outcome.restored.append(f"image {name}")
+
+    async def _source(self, volume: str, what: str) -> tuple[VolumeRestorer, SavedVolume] | None:
+        """Where a volume's data is. None if the backup was not meant to have it. Raises BackupError."""
+        manifest = self._backup.manifest
+        if saved := manifest.volume(volume):
+            return self._volumes, saved
+        failure = next((entry for entry in manifest.failed if entry.what == what), None)
+        if failure is None:
+            return None
+        candidates = (backup for backup in self._backup.older(f"{volume}.tar") if backup.manifest.volume(volume))
+        older = await asyncio.to_thread(next, candidates, None)
+        problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
+        if older is None or (saved := older.manifest.volume(volume)) is None:
+            raise UnsavedError(f"{problem}, and no older backup has its data")
+        if not self._backup.is_default or self._volumes.overwrite:
+            flag = f"--claim {saved.claim}" if saved.claim else "--all"
+            raise UnsavedError(f"{problem}. An older backup has it: steer backup restore {older.manifest.id} {flag}")
+        self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
+        return replace(self._volumes, backup=older), saved
 
     async def everything(self) -> Outcome:
         """Restore the images, and the data of all PersistentVolumes that exist in the cluster."""
@@ -101,27 +134,35 @@ class Restorer:
         live = {document["metadata"]["uid"] for document in (await self._client.list("namespaces")).items}
         saved_namespaces = [document["metadata"] for document in of_kind(self._objects, "Namespace")]
         owners = {"", *(metadata["name"] for metadata in saved_namespaces if metadata.get("uid") in live)}
-        await self._images(lambda image: image if _namespaces.namespace_of(image) in owners else None)
+        await asyncio.to_thread(
+            self._restore_images, lambda image: image if _namespaces.namespace_of(image) in owners else None
+        )
         for saved in manifest.volumes:
-            what = label(saved.name, saved.claim)
-            if document := current.pop(saved.name, None):
-                await self._volume(what, self._volumes.into_volume(saved, document))
-            else:
-                hint = "restore the control plane first, or use --namespace or --claim"
-                self._outcome.failed.append(Omission(what, f"the cluster has no PersistentVolume {saved.name}: {hint}"))
-        for name, document in current.items():
-            if document["metadata"].get("annotations", {}).get(local.PROBLEM) == local.DATA_MISSING:
-                self._progress.warn(f"the data of volume {name} is missing, and backup {manifest.id} does not have it")
+            if saved.name not in current:
+                advice = "restore the control plane first, or use --namespace or --claim"
+                reason = f"the cluster has no PersistentVolume {saved.name}: {advice}"
+                self._outcome.failed.append(Omission(label(saved.name, saved.claim), reason))
+        for volume in compare(filter(is_provisioned, current.values()), (await self._client.list("nodes")).items, {}):
+            what = label(volume.name, volume.claim)
+            with self._attempt(what):
+                if source := await self._source(volume.name, what):
+                    volumes, saved = source
+                    node = await volumes.into_volume(saved, volume.document)
+                    self._outcome.restored.append(f"data of {what} on {node}")
+                elif volume.status == MISSING:
+                    advice = f"`steer volume accept-loss {volume.name}` continues with an empty volume"
+                    if all(entry.what != what for entry in manifest.skipped):
+                        raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
+                    self._progress.warn(f"the data of {what} is missing, and was left out of the backup. {advice}")
         return self._outcome
 
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
         key, manifest = f"{namespace}/{name}", self._backup.manifest
         document = self._saved_claims(namespace).get(name)
-        saved = self._saved_volume(document) if document else None
-        if document is None or saved is None:
-            omitted = (*manifest.skipped, *manifest.failed)
-            reason = next((f" ({entry.reason})" for entry in omitted if entry.what == label("", key)), "")
+        source = await self._claim_source(document) if document else None
+        if document is None or source is None:
+            reason = next((f" ({entry.reason})" for entry in manifest.skipped if entry.what == label("", key)), "")
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
             raise BackupError(
                 f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
@@ -129,9 +170,14 @@ class Restorer:
             )
         into_namespace, _, into_name = (into or name).rpartition("/")
         into_namespace = into_namespace or namespace
-        what = f"claim {into_namespace}/{into_name}"
+        if (into_namespace, into_name) != (namespace, name):
+            # With the original's labels and annotations, its tools would use or delete the copy.
+            document = document | {"metadata": {"name": into_name, "namespace": into_namespace, "uid": ""}}
+        what, (volumes, saved) = f"claim {into_namespace}/{into_name}", source
+        await self._create_claim(document, volumes, saved)
+        await self._writer.finish(document, _by_uid(objects.restorable(self._objects, namespace)))
         try:
-            node = await self._volumes.into_claim(saved, document, into_namespace, into_name)
+            node = await volumes.into_claim(saved, into_namespace, into_name)
         except DataExistsError as error:
             raise BackupError(
                 f"{what} was not restored: {error}. Restore into a new claim with --into NAME, or stop its pods and "
@@ -139,6 +185,18 @@ class Restorer:
             ) from None
         self._outcome.restored.append(f"data of {what} on {node}")
         return self._outcome
+
+    async def _claim_source(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
+        volume = claim["spec"].get("volumeName")
+        return await self._source(volume, _claim_label(claim)) if volume else None
+
+    async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
+        if (current := await self._writer.current(claim)) is None:
+            await self._writer.create(merge_patch(claim, await volumes.reservation(saved)))
+        elif current["metadata"].get("deletionTimestamp"):
+            raise BackupError(
+                f"the claim {claim['metadata']['name']} is being deleted: wait until it is gone, or use --into"
+            )
 
     def _other_backup(self, claim: str) -> str:
         restic = self._backup.restic
@@ -163,11 +221,6 @@ class Restorer:
         claims = of_kind(self._objects, CLAIM_KIND)
         return {claim["metadata"]["name"]: claim for claim in claims if claim["metadata"]["namespace"] == namespace}
 
-    def _saved_volume(self, claim: Document) -> catalog.SavedVolume | None:
-        return next(
-            (saved for saved in self._backup.manifest.volumes if saved.name == claim["spec"].get("volumeName")), None
-        )
-
     async def namespace(self, name: str, into: str) -> Outcome:
         """Restore a namespace's images, then its claims with their data, then its other objects."""
         saved = next((d for d in of_kind(self._objects, "Namespace") if d["metadata"]["name"] == name), None)
@@ -182,9 +235,12 @@ class Restorer:
         if existing is not None and existing["metadata"].get("deletionTimestamp"):
             raise BackupError(f"the namespace {into} is being deleted: wait until it is gone, or use --into")
         documents = objects.restorable(self._objects, name)
-        namespace = {**saved, "metadata": {**saved["metadata"], "name": into}}
-        for document in (namespace, *objects.prerequisites(self._objects, documents)):
-            await self._create(objects.creatable(document))
+        prerequisites = objects.prerequisites(self._objects, documents)
+        cluster_wide = [document for document in self._objects if "namespace" not in document["metadata"]]
+        namespace, *documents = (
+            [saved, *documents] if into == name else await self._copies([saved, *documents], name, into, cluster_wide)
+        )
+        await self._restore_objects([namespace, *prerequisites], {})
         used_images = objects.image_names(documents)
 
         def image_target(image: Reference) -> Reference | None:
@@ -192,93 +248,116 @@ class Restorer:
                 return _namespaces.qualified(_namespaces.unqualified(image), into)
             return image if str(image) in used_images and not _namespaces.namespace_of(image) else None
 
-        await self._images(image_target)
-        claims = of_kind(documents, CLAIM_KIND)
-        for claim in claims:
-            await self._claim_of_namespace(claim, into)
-        if self._outcome.failed:
+        if await self._writer.current(namespace) is None:
+            return self._outcome
+        await asyncio.to_thread(self._restore_images, image_target)
+        originals = self._saved_claims(name)
+        ready = [
+            await self._claim_of_namespace(claim, originals[claim["metadata"]["name"]])
+            for claim in of_kind(documents, CLAIM_KIND)
+        ]
+        if not all(ready):
             reason = "pods could start without their data; fix the failures above and repeat the command"
             self._outcome.failed.append(Omission("the namespace's other objects", reason))
             return self._outcome
         self._progress.begin(f"restoring the objects of namespace {into}")
-        for document in documents:
-            if document not in claims:
-                await self._create(objects.creatable(document, into))
-        await self._restore_owners(documents, into)
+        # A cluster-wide owner, and the external resources that a status names, belong to the original.
+        owners = _by_uid([*documents, *cluster_wide] if into == name else documents)
+        await self._restore_objects(documents, owners, with_status=into == name)
+        for document in objects.cluster_wide_dependencies(self._objects, name) if into == name else ():
+            if await self._writer.current(document) is None:
+                self._progress.warn(
+                    f"{objects.display_name(document)} is cluster-wide, so it is not restored. The application may need it"
+                )
+        self._outcome.failed += [
+            Omission(entry.what, f"the backup failed to save them ({entry.reason}): also restore an older backup")
+            for entry in self._backup.manifest.failed
+            if UNSAVED_KIND.fullmatch(entry.what)
+        ]
         return self._outcome
 
-    async def _claim_of_namespace(self, claim: Document, namespace: str) -> None:
-        name = claim["metadata"]["name"]
-        if saved := self._saved_volume(claim):
-            if await self._current(claim, namespace) is None:
-                self._created.add((_kind_of(claim), name))
-            await self._volume(f"claim {namespace}/{name}", self._volumes.into_claim(saved, claim, namespace, name))
-        elif await self._create(objects.creatable(claim, namespace)) and (volume := claim["spec"].get("volumeName")):
-            # It keeps its volumeName, so that it does not silently get a new, empty volume.
-            self._progress.warn(
-                f"the backup has no data of claim {namespace}/{name}. It stays Pending until its volume {volume} is "
-                "available. To start with an empty volume, recreate the claim without volumeName"
-            )
-
-    async def _create(self, document: Document) -> bool:
-        """Create an object unless it exists. Returns whether it was created."""
-        metadata = document["metadata"]
-        what = f"{document['kind'].lower()}/{metadata['name']}"
-        try:
-            if await self._current(document, metadata.get("namespace", "")) is not None:
-                self._outcome.unchanged.append(what)
-                return False
-            await self._create_new(document)
-        except (ApiError, VolumeError) as error:
-            if isinstance(error, ApiError) and error.reason == "AlreadyExists":  # a controller was faster
-                self._outcome.unchanged.append(what)
-            else:
-                self._outcome.failed.append(
-                    Omission(what, error.message if isinstance(error, ApiError) else str(error))
-                )
-            return False
-        self._outcome.restored.append(what)
-        self._created.add((_kind_of(document), metadata["name"]))
-        return True
-
-    async def _create_new(self, document: Document) -> None:
-        name, namespace = document["metadata"]["name"], document["metadata"].get("namespace", "")
-        try:
-            await self._client.create(document, namespace=namespace)
-        except ApiError as error:
-            if error.reason != "Invalid" or not of_kind([document], "Service"):
-                raise
-            await self._client.create(objects.without_addresses(document), namespace=namespace)
-            self._progress.warn(
-                f"service/{name} has a new cluster IP and new node ports, because the old ones are not available"
-            )
-        if document["kind"] == "CustomResourceDefinition":
-
-            async def is_served() -> bool:
-                return any(
-                    f"{kind.plural}.{kind.api_version.partition('/')[0]}" == name for kind in await self._client.kinds()
-                )
-
-            await recovery.until(is_served, f"the CustomResourceDefinition {name} is not established")
-
-    async def _current(self, document: Document, namespace: str) -> Document | None:
-        return await recovery.get_or_none(self._client, _kind_of(document), document["metadata"]["name"], namespace)
-
-    async def _restore_owners(self, documents: Sequence[Document], namespace: str) -> None:
-        """Point owner references to the owners' new UIDs. With an old UID, the garbage collector would delete the object."""
-        by_uid = {document["metadata"]["uid"]: document for document in documents}
+    async def _copies(
+        self, documents: Sequence[Document], name: str, into: str, cluster_wide: Sequence[Document]
+    ) -> list[Document]:
+        served = {
+            (kind.api_version.rpartition("/")[0], kind.kind)
+            for kind in await self._client.kinds()
+            if not kind.namespaced
+        }
+        copy, copies = (
+            NamespaceCopy(name, into, self._objects, served | set(map(objects.group_and_kind, cluster_wide))),
+            [],
+        )
         for document in documents:
-            references = [ref for ref in document["metadata"].get("ownerReferences", ()) if ref["uid"] in by_uid]
-            name = document["metadata"]["name"]
-            if (_kind_of(document), name) not in self._created:
-                continue
-            owners = [
-                {**reference, "uid": owner["metadata"]["uid"]}
-                for reference in references
-                if (owner := await self._current(by_uid[reference["uid"]], namespace))
-            ]
-            if owners:
-                await self._client.patch(_kind_of(document), name, {"metadata": {"ownerReferences": owners}}, namespace)
+            with self._attempt(objects.display_name(document)):
+                copies.append(copy.convert(document))
+        for warning in dict.fromkeys(copy.warnings):
+            self._progress.warn(f"in the copy, {warning}")
+        return copies
+
+    async def _claim_of_namespace(self, claim: Document, original: Document) -> bool:
+        """Restore a claim and its data. Returns whether pods may start."""
+        what, failures = _claim_label(claim), len(self._outcome.failed)
+        with self._attempt(what):
+            try:
+                await self._fill_claim(claim, original)
+            except UnsavedError as error:
+                if await self._writer.current(claim) is None:
+                    raise BackupError(f"{error}. To continue without the data, create the claim yourself") from None
+                self._outcome.failed.append(Omission(what, str(error)))
+                return True
+        return len(self._outcome.failed) == failures
+
+    async def _fill_claim(self, claim: Document, original: Document) -> None:
+        namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
+        if source := await self._claim_source(original):
+            volumes, saved = source
+            await self._create_claim(claim, volumes, saved)
+            node = await volumes.into_claim(saved, namespace, name)
+            self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")
+        elif Omission(_claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped:
+            await self._writer.create(merge_patch(claim, {"spec": {"volumeName": None}}))
+        elif await self._writer.create(claim) and original["spec"].get("volumeName"):
+            volume = claim["spec"].get("volumeName")
+            pending = (
+                f"It stays Pending until the volume {volume} is available. To start with an empty volume, recreate the "
+                "claim without volumeName"
+            )
+            self._progress.warn(
+                f"the backup has no data of claim {namespace}/{name}. {pending if volume else 'It starts empty'}"
+            )
+
+    async def _restore_objects(
+        self, documents: Sequence[Document], owners: dict[str, Document], *, with_status: bool = False
+    ) -> None:
+        """Create the objects that do not exist. `with_status`: custom resources get their saved status."""
+        has_status = {
+            (kind.api_version, kind.kind) for kind in await self._client.kinds() if "status" in kind.subresources
+        }
+        failed = set(_by_uid(documents))
+        for document in documents:
+            with self._attempt(what := objects.display_name(document)):
+                if not await self._writer.is_superseded(document, owners):
+                    status = (
+                        with_status
+                        and not objects.core_kind(document)
+                        and (document["apiVersion"], document["kind"]) in has_status
+                    )
+                    created = await self._writer.create(document, with_status=status)
+                    (self._outcome.restored if created else self._outcome.unchanged).append(what)
+                failed.discard(document["metadata"]["uid"])
+        for document in documents:
+            if failed.isdisjoint({document["metadata"]["uid"], *objects.owner_uids(document)}):
+                with self._attempt(objects.display_name(document)):
+                    await self._writer.finish(document, owners)
+
+
+def _claim_label(claim: Document) -> str:
+    return label("", f"{claim['metadata']['namespace']}/{claim['metadata']['name']}")
+
+
+def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:
+    return {document["metadata"]["uid"]: document for document in documents}
 
 
 def _names(names: Sequence[str], wanted: str) -> str:
@@ -286,7 +365,3 @@ def _names(names: Sequence[str], wanted: str) -> str:
     shown = sorted(difflib.get_close_matches(wanted, names, MAX_NAMES, cutoff=0))
     more = f" and {len(names) - len(shown)} more" if len(names) > len(shown) else ""
     return (", ".join(shown) or "none") + more
-
-
-def _kind_of(document: Document) -> str:
-    return f"{document['apiVersion']}/{document['kind']}"

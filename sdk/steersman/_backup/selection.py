@@ -16,6 +16,7 @@ from steersman.types import Node, Pod
 Document = dict[str, Any]
 
 OPT_OUT: Final = "steersman.io/backup"  # annotation of a claim: "false" leaves its data out
+NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted
 
 
 @dataclass(slots=True)

@@ -249,7 +249,13 @@ def restore(
     --namespace NAME (or -n) restores that namespace: its objects, its claims with their data, and the images that it
     uses. Together with --claim, it only names the claim's namespace.
 
-    Objects that exist are never changed, and existing data is replaced only with --overwrite.
+    Objects that exist are never changed, and existing data is replaced only with --overwrite. If the latest backup is
+    partial, the volumes and images that it lacks come from older backups.
+
+    A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
+    are suspended.
+
+    Exit code 1: something could not be restored.
 
     \b
     Examples:
@@ -298,7 +304,7 @@ def restore(
                 "   the old lab's --name, --control and --nodes to this command:\n"
                 f"     sudo $(which steer) lab up --restore {shlex.quote(str(control_plane))}\n"
                 "2. Delete the nodes that will not come back: steer delete node NAME\n"
-                f"3. Restore the images and volumes: steer backup restore {manifest.id} --all\n"
+                f"3. Restore the images and volumes: steer backup restore {backup_id if manifest.failed else manifest.id} --all\n"
                 f"4. Delete {control_plane}, because it holds the cluster's private keys.",
                 err=True,
             )

@@ -16,7 +16,7 @@ def saved(
     return {"apiVersion": api_version, "kind": kind, "metadata": own, "spec": {}, **fields}
 
 
-def test_finished_and_controller_made_objects_stay_away_and_workloads_come_after_what_they_need() -> None:
+def test_transient_objects_are_left_out_and_workloads_come_after_what_they_need() -> None:
     documents = [
         saved("StatefulSet", "db", "apps/v1"),
         saved("Job", "migrated", "batch/v1", status={"conditions": [{"type": "Complete", "status": "True"}]}),
@@ -31,7 +31,7 @@ def test_finished_and_controller_made_objects_stay_away_and_workloads_come_after
         saved("Endpoints", "external"),
     ]
     names = [document["metadata"]["name"] for document in objects.restorable(documents, "shop")]
-    assert names == ["of-an-operator", "web", "db", "unfinished", "external"]
+    assert names == ["of-an-operator", "web", "db", "migrated", "unfinished", "external"]
 
 
 def test_an_object_loses_what_ties_it_to_its_old_node_uid_and_owner() -> None:
@@ -52,10 +52,14 @@ def test_an_object_loses_what_ties_it_to_its_old_node_uid_and_owner() -> None:
     assert "data" not in objects.creatable(token, "shop")
 
 
-def test_a_copy_of_a_namespace_grants_its_roles_to_its_own_accounts() -> None:
-    subjects = [{"name": "app", "namespace": "shop"}, {"name": "ci", "namespace": "tools"}]
-    binding = objects.creatable(saved("RoleBinding", "b", "rbac.authorization.k8s.io/v1", subjects=subjects), "copy")
-    assert [subject["namespace"] for subject in binding["subjects"]] == ["copy", "tools"]
+def test_a_claim_that_was_being_deleted_is_restored_and_dependents_come_before_their_owners() -> None:
+    documents = [
+        saved("PersistentVolumeClaim", "in-use", metadata={"deletionTimestamp": "2026-01-01T00:00:00Z"}),
+        saved("Cluster", "old", "example.com/v1"),
+        saved("User", "dependent", "example.com/v1", metadata={"ownerReferences": OWNED}),
+    ]
+    names = [document["metadata"]["name"] for document in objects.restorable(documents, "shop")]
+    assert names == ["dependent", "in-use", "old"]
 
 
 def test_a_service_whose_addresses_are_taken_gets_new_ones_and_a_headless_one_stays_headless() -> None:

@@ -1,0 +1,139 @@
+"""Backups of real volumes under faults, and Compose after a restore. Run on demand: ./check tests/e2e/backupfaults.py"""
+
+from __future__ import annotations
+
+import json
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from lab.drill.applications import BUSYBOX
+from steersman._backup import catalog
+from steersman._backup.restic import Restic
+from steersman.clock import SystemEntropy
+from steersman.types import Node
+from tests.e2e.labs import raised
+from tests.e2e.raised import Lab, eventually
+from tests.e2e.test_backup import repository_flags, start_database
+from tests.interruptions import Result, Scenario, interrupt_each_step
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    with raised("bf", 1, 2, tmp_path_factory.mktemp("steersman")) as started:
+        for image in json.loads(started.steer("image", "list", "-o", "json"))["images"]:
+            if "busybox" not in image["name"]:  # every backup reads all images
+                started.run("image", "rm", f"{image['name']}:{image['tag']}")
+        yield started
+
+
+def test_compose_carries_on_and_removes_a_copy_without_the_original(lab: Lab, tmp_path: Path) -> None:
+    flags, file = repository_flags(tmp_path), tmp_path / "compose.yaml"
+    service = {"image": BUSYBOX, "command": "sleep 9999", "stop_grace_period": "1s", "volumes": ["data:/data"]}
+    project = {"name": "notes", "services": {"db": service}, "volumes": {"data": {}}}
+
+    def compose(*words: str, namespace: str = "notes") -> str:
+        file.write_text(json.dumps(project))
+        return lab.steer("-n", namespace, "compose", "-f", str(file), *words)
+
+    service["environment"] = {"OLD": "old"}
+    compose("up", "-d", "--wait")
+    compose("exec", "-T", "db", "sh", "-c", "echo saved >/data/rows")
+    lab.steer("backup", "create", *flags)
+    lab.steer("delete", "namespace", "notes")
+    lab.steer("backup", "restore", "-n", "notes", *flags)
+    (pod,) = lab.wait_count("notes", "", 1)
+    compose("up", "-d", "--wait")
+    lab.steer("backup", "restore", "-n", "notes", "--into", "notes-copy", *flags)
+    compose("down", "-v", namespace="notes-copy")
+    assert not lab.client.list("deployments", "notes-copy").items
+    assert [current.uid for current in lab.pods("notes")] == [pod.uid]
+    service["environment"] = {"NEW": "new"}
+    compose("up", "-d", "--wait")
+    assert compose("exec", "-T", "db", "sh", "-c", "echo $OLD$NEW; cat /data/rows") == "new\nsaved\n"
+    lab.steer("backup", "restore", "--claim", "notes/data", "--into", "kept", *flags)
+    compose("down", "-v")
+    assert "deletionTimestamp" not in lab.client.get("pvc", "kept", "notes")["metadata"]
+    lab.steer("delete", "namespace", "notes")
+
+
+def test_an_interrupted_backup_lists_nothing_incomplete(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    start_database(lab, namespace)
+
+    @contextmanager
+    def prepare() -> Iterator[Scenario]:
+        with tempfile.TemporaryDirectory(dir=tmp_path) as directory:
+            flags = repository_flags(Path(directory))
+            restic = Restic(flags[1], Path(flags[3]), ("--no-cache",))
+
+            def state() -> list[str]:
+                backup = catalog.open_backup(restic, catalog.LATEST)
+                assert all(b"".join(backup.read(part)) for part in backup.manifest.parts)
+                return [volume.claim for volume in backup.manifest.volumes if volume.claim.startswith(namespace)]
+
+            def check(_result: Result) -> None:
+                lab.in_pod(namespace, "db-0", "date >/data/not-frozen")
+                if any(
+                    backup.status == catalog.COMPLETE for backup in catalog.summaries(restic.snapshots(catalog.TAG))
+                ):
+                    assert state()
+
+            yield Scenario(["backup", "create", *flags], state, check, lab.environment | {"TMPDIR": directory})
+
+    assert interrupt_each_step(
+        prepare, where=lambda point: point.step != "read Objects.List" or point.occurrence % 20 == 1
+    )
+
+
+@pytest.mark.parametrize("moves", [False, True], ids=["new claim", "other node"])
+def test_an_interrupted_restore_leaves_one_volume_with_the_data(
+    lab: Lab, namespace: str, tmp_path: Path, moves: bool
+) -> None:
+    start_database(lab, namespace)
+    flags = repository_flags(tmp_path)
+    lab.steer("backup", "create", *flags)
+
+    @contextmanager
+    def prepare() -> Iterator[Scenario]:
+        name = f"copy-{SystemEntropy().token(6)}"
+        command = ["backup", "restore", "--claim", f"{namespace}/data-db-0", "--into", name, *flags]
+        if moves:
+            lab.steer(*command, "--to=node-1")
+
+        def state() -> object:
+            eventually(
+                lambda: lab.client.get("pvc", name, namespace)["status"]["phase"] == "Bound", "a bound claim", 10
+            )
+            listed = json.loads(lab.steer("volume", "list", "-o", "json"))["volumes"]
+            (volume,) = (v for v in listed if (v["claim"], v["node"]) == (f"{namespace}/{name}", "node-2"))
+            assert lab.on("node-2", f"grep -rl saved {volume['path']}*")
+            return volume["status"], lab.client.get("pv", volume["name"])["spec"]["persistentVolumeReclaimPolicy"]
+
+        yield Scenario(
+            [*command, "--to=node-2", *["--overwrite"] * moves],
+            state,
+            env=lab.environment,
+            already_done="already has data",
+        )
+        lab.run("delete", "pvc", name, "-n", namespace, "--wait=false")
+
+    assert interrupt_each_step(prepare)
+
+
+def test_the_data_of_a_lost_node_comes_from_the_last_backup_that_has_it(
+    lab: Lab, namespace: str, tmp_path: Path
+) -> None:
+    start_database(lab, namespace)
+    flags, node = repository_flags(tmp_path), lab.pods(namespace)[0].spec.node_name
+    lab.steer("backup", "create", *flags)
+    lab.command("kill", node)
+    lab.client.delete(Node, node)
+    partial = json.loads(lab.run("backup", "create", "-o", "json", *flags).stdout)
+    assert partial["status"] == catalog.PARTIAL
+    assert lab.run("backup", "restore", partial["id"], "--all", *flags).returncode == 1
+    lab.steer("backup", "restore", "--all", *flags)
+    eventually(lambda: any(pod.spec.node_name != node for pod in lab.ready_pods(namespace)), "a new pod")
+    assert lab.in_pod(namespace, "db-0", "cat /data/rows") == "saved\n"
