@@ -102,7 +102,7 @@ class NamespaceCopy:
         document, changes = self._redirect(original), []
         kind, metadata, spec = objects.core_kind(document), document["metadata"], document.get("spec") or {}
         if kind == "Secret" and original.get("data"):
-            document["data"] = {key: self._redirect_base64(value, key) for key, value in original["data"].items()}
+            document["data"] = self._redirect_secret(original["data"])
         if any(document.get(key) != original.get(key) for key in ("spec", "data")):
             changes.append(f"referred to the namespace {self._original}, and now refers to {self._target}")
         annotations = metadata.get("annotations") or {}
@@ -150,7 +150,9 @@ class NamespaceCopy:
                     for key, value in node.items()
                 }
             meanings = {"value": str(node.get("name", ""))}  # of an environment variable
-            if node.get("key") == NAMESPACE_LABEL:
+            if field in ("data", "stringData"):
+                meanings = dict.fromkeys(filter(KEPT_FIELD.fullmatch, node), "")
+            elif node.get("key") == NAMESPACE_LABEL:
                 meanings["values"] = NAMESPACE_LABEL
             return {key: self._redirect(value, meanings.get(key, key)) for key, value in node.items()}
         if not isinstance(node, str) or self._original not in node or KEPT_FIELD.fullmatch(field):
@@ -161,10 +163,14 @@ class NamespaceCopy:
             return self._target + node.removeprefix(self._original)
         return self._reference.sub(rf"\g<1>{self._target}", node)
 
-    def _redirect_base64(self, value: str | None, key: str) -> str | None:
-        with suppress(ValueError):  # binary data stays as it is
-            return value and base64.b64encode(self._redirect(base64.b64decode(value).decode(), key).encode()).decode()
-        return value
+    def _redirect_secret(self, data: Document) -> Document:
+        texts = {}
+        for key, value in data.items():
+            with suppress(ValueError, TypeError):  # binary data stays as it is
+                texts[key] = base64.b64decode(value).decode()
+        return data | {
+            key: base64.b64encode(text.encode()).decode() for key, text in self._redirect(texts, "data").items()
+        }
 
     def _shared_gateways(self, spec: Document) -> list[Document]:
         return [

@@ -40,9 +40,9 @@ def copied(document: dict[str, Any]) -> dict[str, Any]:
 )
 def test_only_references_to_the_namespace_are_redirected(text: str) -> None:
     before, after = text.replace("NS", "shop"), text.replace("NS", "copy")
-    assert copied(saved("ConfigMap", "c", data={"url": before}))["data"] == {"url": after}
-    secret = copied(saved("Secret", "s", data={"url": base64.b64encode(before.encode()).decode(), "binary": "/w=="}))
-    assert secret["data"] == {"url": base64.b64encode(after.encode()).decode(), "binary": "/w=="}
+    assert copied(saved("ConfigMap", "c", data={"key": before}))["data"] == {"key": after}
+    secret = copied(saved("Secret", "s", data={"key": base64.b64encode(before.encode()).decode(), "binary": "/w=="}))
+    assert secret["data"] == {"key": base64.b64encode(after.encode()).decode(), "binary": "/w=="}
 
 
 @pytest.mark.parametrize(
