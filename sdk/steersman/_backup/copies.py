@@ -154,7 +154,7 @@ class NamespaceCopy:
                 meanings = dict.fromkeys(filter(KEPT_FIELD.fullmatch, node), "")
             elif node.get("key") == NAMESPACE_LABEL:
                 meanings["values"] = NAMESPACE_LABEL
-            return {key: self._redirect(value, meanings.get(key, key)) for key, value in node.items()}
+            return {key: self._redirect(value, meanings.get(key, str(key))) for key, value in node.items()}
         if not isinstance(node, str) or self._original not in node or KEPT_FIELD.fullmatch(field):
             return node
         if NAMES_A_NAMESPACE.fullmatch(field):
