@@ -18,7 +18,7 @@ from steersman.types import Node
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.test_backup import repository_flags, start_database
-from tests.interruptions import Result, Scenario, interrupt_each_step
+from tests.interruptions import Result, Scenario, interrupt_each_step, run
 
 
 @pytest.fixture(scope="module")
@@ -134,6 +134,9 @@ def test_the_data_of_a_lost_node_comes_from_the_last_backup_that_has_it(
     partial = json.loads(lab.run("backup", "create", "-o", "json", *flags).stdout)
     assert partial["status"] == catalog.PARTIAL
     assert lab.run("backup", "restore", partial["id"], "--all", *flags).returncode == 1
-    lab.steer("backup", "restore", "--all", *flags)
+    restore = ["backup", "restore", "--all", *flags]
+    for point in ("receive exit #1", "Objects.Delete #2"):  # after the transfer, and after the switch
+        assert run(restore, lab.environment, target=f"kill at {point}").status == -9
+    lab.steer(*restore)
     eventually(lambda: any(pod.spec.node_name != node for pod in lab.ready_pods(namespace)), "a new pod")
     assert lab.in_pod(namespace, "db-0", "cat /data/rows") == "saved\n"

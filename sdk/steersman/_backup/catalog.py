@@ -19,8 +19,8 @@ import io
 import tarfile
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import takewhile
@@ -277,7 +277,34 @@ def open_backup(restic: Restic, name: str, *, skip_damaged: bool = True) -> Back
     restic_snapshots, backups = _inventory(restic)
     while select(backups, LATEST).status == DAMAGED and len(backups) > 1:
         restic.warn(f"backup {backups.pop().id} is damaged, so an older backup is used")
-    return replace(_open(restic, backups[-1], restic_snapshots), is_default=True)
+    latest = backups[-1]
+    earlier = next((b for b in reversed(backups) if b.cluster_uid != latest.cluster_uid and b.status != DAMAGED), None)
+    if earlier and len({_inspected(restic, backup, restic_snapshots).cluster_uid for backup in (earlier, latest)}) > 1:
+        message = (
+            f"the repository also has backups of another cluster named {latest.cluster}, the newest being {earlier.id}"
+        )
+        if earlier.volumes and not latest.volumes:  # probably a lost cluster and its empty replacement
+            raise BackupError(f"{message}. The latest backup, {latest.id}, has no volumes: give one of these IDs")
+        restic.warn(message)
+    return replace(_open(restic, latest, restic_snapshots), is_default=True)
+
+
+def _inspected(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Summary:
+    """Complete the summary of an earlier version's backup, whose tags have neither a UID nor an exact size."""
+    if summary.cluster_uid:
+        return summary
+    try:
+        return msgspec.structs.replace(
+            summary, cluster_uid=cluster_uid(_open(restic, summary, restic_snapshots).objects)
+        )
+    except DamagedError:
+        return msgspec.structs.replace(summary, status=DAMAGED)
+
+
+def cluster_uid(objects: Sequence[Document]) -> str:
+    """The UID of the namespace kube-system among a cluster's objects."""
+    namespaces = (document["metadata"] for document in objects if document["kind"] == "Namespace")
+    return next((metadata["uid"] for metadata in namespaces if metadata["name"] == "kube-system"), "")
 
 
 def _open(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Backup:
@@ -322,38 +349,31 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
 
 
 def expired(
-    restic_snapshots: Sequence[Document],
-    keep: int,
-    now: dt.datetime,
-    is_intact: Callable[[Summary], bool] = lambda _backup: True,
+    restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, now: dt.datetime
 ) -> dict[str, list[str]]:
     """The backups to delete, each with the IDs of its restic snapshots.
 
-    Of each cluster, the newest `keep` complete and intact backups stay, and everything that is newer than the oldest of
+    Of each cluster, the newest `keep` complete backups stay, and everything that is newer than the oldest of
     them. So neither a series of failures nor a backup with a date in the future pushes out the good backups.
     """
-    backups = summaries(restic_snapshots)
-    # Earlier versions recorded no UID. Their backups count as those of the first cluster that did.
-    first_uids = {backup.cluster: backup.cluster_uid for backup in reversed(backups) if backup.cluster_uid}
-
-    def identity(name: str, uid: str) -> tuple[str, str]:
-        return name, uid or first_uids.get(name, "")
-
     kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set()
     for backup in reversed(backups):
-        cluster = identity(backup.cluster, backup.cluster_uid)
+        cluster = (backup.cluster, backup.cluster_uid)
         if kept[cluster] == keep:
             expired_ids.add(backup.id)
-        elif backup.status == COMPLETE and backup.time <= rfc3339(now + MAX_CLOCK_SKEW) and is_intact(backup):
+        elif backup.status == COMPLETE and backup.time <= rfc3339(now + MAX_CLOCK_SKEW):
             kept[cluster] += 1
             if kept[cluster] == keep:
-                oldest_kept[cluster] = backup.id
-    finished, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
+                oldest_kept[cluster] = oldest_kept[backup.cluster, ""] = backup.id  # "": for snapshots without a UID
+    listed, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
+    expired_ids |= {
+        b.id for b in backups if b.status == DAMAGED and b.id < oldest_kept.get((b.cluster, b.cluster_uid), "")
+    }
     result: dict[str, list[str]] = {}
     for snapshot in restic_snapshots:
         tags = _tags(snapshot)
-        backup_id, cluster = tags.get("backup", ""), identity(snapshot["hostname"], tags.get("cluster-uid", ""))
-        is_leftover = backup_id not in finished and "" < backup_id < max(abandoned, oldest_kept.get(cluster, ""))
+        backup_id, cluster = tags.get("backup", ""), (snapshot["hostname"], tags.get("cluster-uid", ""))
+        is_leftover = backup_id not in listed and "" < backup_id < max(abandoned, oldest_kept.get(cluster, ""))
         if backup_id in expired_ids or is_leftover:
             result.setdefault(backup_id, []).append(snapshot["id"])
     return result
@@ -372,17 +392,11 @@ def _check_before_deleting(restic: Restic) -> None:
 def prune(restic: Restic, keep: int, now: dt.datetime, *, dry_run: bool) -> list[str]:
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError."""
     restic_snapshots, backups = _inventory(restic)
-    damaged = {backup.id for backup in backups if backup.status == DAMAGED}
-
-    def is_intact(backup: Summary) -> bool:
-        with suppress(DamagedError):
-            # The sizes that earlier versions recorded are not exact, so their backups must be opened.
-            if backup.id not in damaged and (backup.cluster_uid or _open(restic, backup, restic_snapshots)):
-                return True
-        restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
-        return False
-
-    doomed = expired(restic_snapshots, keep, now, is_intact)
+    backups = [_inspected(restic, backup, restic_snapshots) for backup in backups]
+    for backup in backups:
+        if backup.status == DAMAGED:
+            restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
+    doomed = expired(restic_snapshots, backups, keep, now)
     if dry_run:
         return sorted(doomed)
     if doomed:

@@ -18,8 +18,8 @@ from steersman._backup.catalog import Backup, SavedVolume
 from steersman._backup.restic import BackupError
 from steersman._backup.selection import label, of_kind
 from steersman._shared import localvolumes as local
-from steersman._volumes import placement, recovery, transfer
-from steersman._volumes.listing import MISSING, compare
+from steersman._volumes import placement, recovery, replacement, transfer
+from steersman._volumes.listing import MISSING, ORPHANED, Volume, compare, list_volumes
 from steersman._volumes.recovery import CLAIMS, VOLUMES
 from steersman._volumes.transfer import DataExistsError, Progress
 from steersman.client import AsyncClient
@@ -29,6 +29,9 @@ from steersman.types import Node
 Document = dict[str, Any]
 
 RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
+RESTORED_TO: Final = (
+    "steersman.io/restored-to"  # annotation of a volume: the other node to which a restore sends its data
+)
 
 
 @dataclass(slots=True)
@@ -56,11 +59,15 @@ class VolumeRestorer:
     async def _node_for(self, saved: SavedVolume) -> Node:
         return self._destination({node.name: node for node in (await self.client.list(Node)).items}, saved.node)
 
-    async def _send(self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False) -> str:
+    async def _send(
+        self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
+    ) -> str:
         """Put the saved data on a node. Returns its layout there. `is_own_copy`: data at that place is an earlier run's."""
         self._check_mode(saved, volume)
 
         async def archive() -> AsyncGenerator[bytes, None]:
+            if moves:  # the node has accepted the transfer, so it has no other data at that place
+                await self._mark(volume, node.name)
             self.progress.begin(f"restoring {label(saved.name, saved.claim)} on {node.name}", saved.part.size)
             chunks = self.backup.read(saved.part)
             reading = asyncio.ensure_future(asyncio.sleep(0, b""))
@@ -77,6 +84,17 @@ class VolumeRestorer:
             return await transfer.import_volume(
                 self.client, node.name, volume, chunks, self.progress, overwrite=self.overwrite or is_own_copy
             )
+
+    async def _mark(self, volume: Document, node: str | None) -> None:
+        await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
+
+    async def _has_own_copy(self, volume: Volume, node: str) -> bool:
+        """Whether an interrupted restore left unused data on a node. The copy of a move may be newer than the backup."""
+        annotations = volume.document["metadata"]["annotations"]
+        if annotations.get(RESTORED_TO) != node or local.COPIED_TO in annotations:
+            return False
+        copies = (await list_volumes(self.client, node)).volumes
+        return any((copy.path, copy.status, copy.document.get("uid")) == (volume.path, ORPHANED, "") for copy in copies)
 
     def _check_mode(self, saved: SavedVolume, target: Document) -> None:
         mode = self._saved_document(saved)["spec"]["volumeMode"]
@@ -96,6 +114,9 @@ class VolumeRestorer:
         (volume,) = compare([document], node_documents, {})
         node = self._destination(nodes, volume.node)
         moves = volume.node not in ("", node.name)
+        if document["metadata"]["annotations"].get(RESTORED_TO) == volume.node:  # interrupted after the switch
+            await placement.reschedule_pods(self.client, volume, volume.node, self.progress)
+            await self._mark(document, None)
         if volume.status != MISSING and local.LAYOUT in document["metadata"]["annotations"]:
             if self.overwrite:
                 await placement.check_unused(self.client, volume)
@@ -106,10 +127,12 @@ class VolumeRestorer:
             return node.name
         async with placement.held(self.client, volume, node.name):
             try:
-                layout = await self._send(saved, document, node)
+                is_own_copy = await self._has_own_copy(volume, node.name)
+                layout = await self._send(saved, document, node, is_own_copy=is_own_copy, moves=True)
             except DataExistsError as error:
                 raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
             await placement.rehome(self.client, volume, node, layout, self.progress)
+        await self._mark(document, None)
         if volume.status != MISSING:
             self.progress.warn(
                 f"the previous data of {name} stays on {volume.node}; `steer volume delete {name}` deletes it"
@@ -131,6 +154,7 @@ class VolumeRestorer:
         if not claim["spec"].get("volumeName"):
             claim = await self.client.patch(CLAIMS, name, await self.reservation(saved), namespace)
         volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
+        await replacement.resume(self.client, lambda volume: volume["metadata"]["name"] == volume_name)
         volume = await recovery.get_or_none(self.client, VOLUMES, volume_name)
         if volume is None:
             node = await self._create_volume(

@@ -69,7 +69,7 @@ class Creator:
         files |= await self._state(manifest)
         objects = await self._objects(manifest)
         files[catalog.OBJECTS] = msgspec.json.encode(objects)
-        manifest.cluster_uid = (await self.client.get("namespaces", "kube-system"))["metadata"]["uid"]
+        manifest.cluster_uid = catalog.cluster_uid(objects)
         if not self.drill_namespace:
             await self._save_images(manifest)
         selection = select_volumes(objects, self.drill_namespace)

@@ -29,7 +29,7 @@ from steersman._backup.selection import NO_DATA_YET, label, of_kind
 from steersman._backup.writer import ObjectWriter
 from steersman._shared.files import open_atomically
 from steersman._shared.mergepatch import merge_patch
-from steersman._volumes import recovery
+from steersman._volumes import recovery, replacement
 from steersman._volumes.listing import MISSING, compare
 from steersman._volumes.placement import is_provisioned
 from steersman._volumes.recovery import VOLUMES, VolumeError
@@ -128,6 +128,7 @@ class Restorer:
 
     async def everything(self) -> Outcome:
         """Restore the images, and the data of all PersistentVolumes that exist in the cluster."""
+        await replacement.resume(self._client, lambda _volume: True)
         current = {document["metadata"]["name"]: document for document in (await self._client.list(VOLUMES)).items}
         manifest = self._backup.manifest
         # The images of a deleted namespace stay out, also if another namespace has its name now.

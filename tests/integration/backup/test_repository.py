@@ -27,7 +27,8 @@ from tests.restic import create_repository
 
 PROGRESS = Mock()
 NOW = SystemClock().now()
-FILES = {"pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
+OBJECTS = b'[{"kind": "Namespace", "metadata": {"name": "kube-system", "uid": "first"}}]'
+FILES = {catalog.OBJECTS: OBJECTS, "pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
 
 
 @pytest.fixture
@@ -110,6 +111,18 @@ def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_n
     assert [backup.status for backup in catalog.list_backups(restic)] == ["Complete", "Damaged", "Damaged"]
 
 
+def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_backups(restic: Restic) -> None:
+    lost, replacement = manifest_of(1), manifest_of(2)  # the first has no UID, like a backup of version 0.3.0
+    with catalog.writing(restic, lost, "pvc.tar", PROGRESS) as writer:
+        writer.write(b"rows")
+    lost.volumes, replacement.cluster_uid = [catalog.SavedVolume("pvc", "shop/data", "node-1", writer.part)], "second"
+    for manifest in (lost, replacement):
+        catalog.finish(restic, manifest, FILES, PROGRESS)
+    assert catalog.prune(restic, 1, NOW, dry_run=True) == []
+    with pytest.raises(BackupError, match=lost.id):
+        catalog.open_backup(restic, "latest")
+
+
 def test_a_backup_stays_readable_when_restic_changes_its_snapshot_ids(restic: Restic) -> None:
     save(restic, 1)
     restic.run("tag", "--add=offsite", "--host=prod")
@@ -187,7 +200,7 @@ def test_an_interrupted_prune_can_be_repeated(restic: Restic, tmp_path: Path) ->
             check,
         )
 
-    assert interrupt_each_step(prepare, sample=0, always=["kill at run restic #6"])
+    assert interrupt_each_step(prepare, sample=0, always=["kill at run restic #8"])
 
 
 def test_an_interrupted_restore_of_the_control_plane_can_be_repeated(restic: Restic, tmp_path: Path) -> None:

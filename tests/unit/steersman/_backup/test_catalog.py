@@ -25,7 +25,8 @@ def backup(day: int, status: str = "Complete", cluster: str = "prod") -> list[di
 
 
 def expired(keep: int, *backups: list[dict[str, Any]]) -> set[str]:
-    doomed = catalog.expired([snapshot for snapshots in backups for snapshot in snapshots], keep, NOW)
+    stored = [snapshot for snapshots in backups for snapshot in snapshots]
+    doomed = catalog.expired(stored, catalog.summaries(stored), keep, NOW)
     return {snapshot for snapshots in doomed.values() for snapshot in snapshots}
 
 
@@ -51,7 +52,10 @@ def test_neither_a_date_in_the_future_nor_another_cluster_of_the_same_name_pushe
         return [snapshot | {"tags": [*snapshot["tags"], f"cluster-uid={uid}"]} for snapshot in backup(day)]
 
     assert expired(1, backup(19), backup(30)) == set()
-    assert expired(1, backup(1), with_uid(2, "lost"), with_uid(3, "reinstalled")) == {"1-prod", "1-prod-volume"}
+    assert expired(1, with_uid(1, "lost"), with_uid(2, "lost"), with_uid(3, "reinstalled")) == {
+        "1-prod",
+        "1-prod-volume",
+    }
 
 
 def test_the_latest_backup_is_a_finished_one_and_is_not_guessed_among_clusters() -> None:
