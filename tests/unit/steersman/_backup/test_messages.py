@@ -54,7 +54,7 @@ def test_ctrl_c_says_what_to_do(
 ) -> None:
     monkeypatch.setattr(backup, "configuration", Mock())
     monkeypatch.setattr(backup, "open_repository", Mock(side_effect=KeyboardInterrupt))
-    monkeypatch.setattr(volume, "_listing", Mock(side_effect=KeyboardInterrupt))
+    monkeypatch.setattr(volume.Session, "run", Mock(side_effect=KeyboardInterrupt))
     assert main.run(words.split()) == 130
     assert "Run the command again" in capsys.readouterr().err
 
