@@ -61,7 +61,9 @@
   roles: [steersman]
   tasks:
     - name: Stop Steersman and delete its data
-      ansible.builtin.script: files/leave.sh {{ steersman_data | quote }} {{ steersman_etc | quote }} {{ steersman_home | quote }}
+      ansible.builtin.script: >-
+        files/leave.sh {{ steersman_data | quote }} {{ steersman_etc | quote }} {{ steersman_home | quote }}
+        {{ '' if delete_volumes | default(false) | bool else 'keep-volumes' }}
       when: not gone | default(false) | bool
 
 - name: Remove the host from the cluster

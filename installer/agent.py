@@ -91,11 +91,11 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
     if host.needs_restart(AGENT):
         services.restart(host, AGENT)
     services.start(host, AGENT)
-    services.wait(lambda: _readiness_problem(host, flags), timeout_s, unit=AGENT)
+    services.wait(lambda: readiness_problem(host, flags), timeout_s, unit=AGENT)
     host.remove(host.layout.token)  # the node has its certificate, and the token may admit other hosts
 
 
-def _readiness_problem(host: Host, flags: Flags) -> str:
+def readiness_problem(host: Host, flags: Flags) -> str:
     """The Node stays Ready for a while without an agent, so the new agent is asked first."""
     name = flags.get("--name")
     if problem := _health_problem(flags):

@@ -12,7 +12,6 @@ import re
 import shlex
 import shutil
 import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -216,7 +215,7 @@ def upgrade(session: Session, archive: Path | None, rollback: bool, ssh: str, ti
             if steps.has_installer(directory) and directory.resolve() != Path(sys.prefix).resolve():
                 steer = str(directory / "bin" / "steer")  # it knows its own units; the lock ends with this program
                 os.execv(steer, [steer, "cluster", "upgrade", f"--timeout={timeout:g}s", f"--output={output}"])  # noqa: S606
-        result = steps.switch(host, directory, timeout)
+        result = steps.switch(host, directory, timeout, rollback=rollback)
     runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
     print_result(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
 
@@ -226,10 +225,13 @@ def _as_file(archive: Path, directory: Path) -> Iterator[Path]:
     if archive != Path("-"):
         yield archive
         return
-    with tempfile.NamedTemporaryFile(dir=directory, suffix=".tar.gz") as file:
-        shutil.copyfileobj(sys.stdin.buffer, file)
-        file.flush()
-        yield Path(file.name)
+    path = directory / "stdin.tar.gz"  # a fixed name, so that a repeated run replaces what a killed one has left
+    try:
+        with path.open("wb") as file:
+            shutil.copyfileobj(sys.stdin.buffer, file)
+        yield path
+    finally:
+        path.unlink(missing_ok=True)
 
 
 def _upgrade_all(
@@ -282,17 +284,14 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
             nothing = {"name": "", "clusterDeleted": False, "keptVolumes": volumes}
             print_result(host, nothing, output, "Steersman is not installed on this machine.")
             return
-        last_member = steps.is_last_member(host, force=force)
-        if not yes:
-            loss = ", and delete the cluster with its objects, images and snapshots" if last_member else ""
-            if not _confirm(f"Remove Steersman and its containers from this machine{loss}?", "--yes"):
-                raise click.ClickException("nothing was changed")
+        effect = steps.effect_on_cluster(host, force=force)
+        question = f"Remove Steersman and its containers from this machine{steps.CONSEQUENCES[effect]}?"
+        if not yes and not _confirm(question, "--yes"):
+            raise click.ClickException("nothing was changed")
         if volumes and delete_volumes is None:
             question = f"Delete the data of the volumes in {host.layout.volumes} ({', '.join(volumes)})?"
             delete_volumes = _confirm(question, "--delete-volumes or --keep-volumes")
-        result = steps.uninstall(
-            host, last_member=last_member, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout
-        )
+        result = steps.uninstall(host, effect, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout)
     kept = f" The volumes' data remains in {host.layout.volumes}." if result["keptVolumes"] else ""
     print_result(host, result, output, f"Steersman was removed from this machine.{kept}")
 

@@ -26,7 +26,8 @@ def open_ports(host: Host, ports: Sequence[int]) -> None:
     elif run("firewall-cmd", "--state", check=False).strip() == "running":
         if closed := unmentioned(ports, run("firewall-cmd", "--list-all-zones")):
             rules = " ".join(f"--add-port={port}/tcp" for port in closed)
-            commands = [f"firewall-cmd {rules}", f"firewall-cmd --permanent {rules}"]
+            # The runtime rules come last, because a repeated run looks only at those.
+            commands = [f"firewall-cmd --permanent {rules}", f"firewall-cmd {rules}"]
             _apply(host, "firewalld", closed, commands, [line.replace("--add-", "--remove-") for line in commands])
     else:
         name_ports(host, ports)

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.packages import complete_path
-from steersman._shared.files import open_atomically
+from steersman._shared.files import open_atomically, sync_directory
 
 FILES: Final = Path(__file__).with_name("files")
 
@@ -45,6 +45,16 @@ class Layout:
     @property
     def previous(self) -> Path:
         return self.home / "previous"
+
+    @property
+    def upgrade_journal(self) -> Path:
+        """Exists while an upgrade or a rollback is unfinished."""
+        return self.home / "upgrade.json"
+
+    @property
+    def uninstall_journal(self) -> Path:
+        """Exists once an uninstall has dealt with the cluster, until the host's files are removed."""
+        return self.etc / "uninstall.json"
 
     @property
     def cluster_file(self) -> Path:
@@ -152,6 +162,7 @@ class Host:
             temporary.unlink(missing_ok=True)
             temporary.symlink_to(target)
             temporary.replace(path)
+            sync_directory(path.parent)
 
     def remove(self, path: Path, restart: Sequence[str] = ()) -> None:
         if os.path.lexists(path) and self.change(path, restart):

@@ -154,6 +154,7 @@ def read(required: Requirements) -> dict[str, Any]:
         "has_member": has_member,
         "has_systemd": Path("/run/systemd/system").is_dir(),
         "initial_cluster": initial_cluster(etc) if has_log(data) else "",
+        "is_uninstalling": (etc / "uninstall.json").exists(),
         "kernel": os.uname().release,
         "missing": missing_packages(required.packages),
         "other_owner": other_owner(required.address, links or []),
@@ -204,6 +205,8 @@ def judge(facts: dict[str, Any], required: Requirements) -> list[str]:
             f"it belongs to the cluster {facts['cluster']}, and this one is {required.cluster}: remove it from that "
             "cluster first with `steer cluster uninstall` or drain-and-remove-node.yml, or use another host"
         )
+    if facts["is_uninstalling"]:
+        problems.append("an uninstall was interrupted on it: finish that with `steer cluster uninstall`")
     if facts["taken_ports"]:
         problems.append(
             f"another program listens on its port {' and '.join(map(str, facts['taken_ports']))}, possibly a lab or "

@@ -50,16 +50,17 @@ def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Pa
     python = find_python(release)
     host.directory(host.layout.releases)
     partial = directory.with_name(f"{release.id}.part")
-    shutil.rmtree(partial, ignore_errors=True)
+    for incomplete in (partial, directory):
+        shutil.rmtree(incomplete, ignore_errors=True)
     host.change(directory)
     try:
         fill(partial)
         packing.link_python(partial, python)
         compile_bytecode(partial)
         run("chmod", "-R", "a+rX,go-w", partial)  # the installation may have been made with any umask
+        run("restorecon", "-R", partial, check=False)  # with SELinux, copies keep the labels of a home directory
         run("sync", "--file-system", partial)
         partial.rename(directory)
-        run("restorecon", "-R", directory, check=False)  # with SELinux, copies keep the labels of a home directory
     finally:
         shutil.rmtree(partial, ignore_errors=True)
     host.progress(f"installed release {release} in {directory}")
@@ -98,12 +99,16 @@ def in_use(host: Host) -> Path | None:
     return host.layout.current.resolve() if host.layout.current.exists() else None
 
 
-def activate(host: Host, directory: Path) -> None:
-    """Make a release the current one. The servers use it from their next start."""
+def activate(host: Host, directory: Path, previous: Path | None = None) -> None:
+    """Make a release the current one. The servers use it from their next start.
+
+    `previous` is the release to roll back to. The default is the release that is replaced.
+    """
     layout, before = host.layout, in_use(host)
-    if before not in (None, directory.resolve()):
-        assert before is not None
-        host.link(layout.previous, layout.releases / before.name)
+    if previous is None and before != directory.resolve():
+        previous = before
+    if previous is not None:
+        host.link(layout.previous, layout.releases / previous.name)
     host.link(layout.current, directory, restart=[units.MEMBER, units.AGENT])
     host.directory(PROGRAMS_DIRECTORY)
     for program in packing.PROGRAMS:
@@ -117,4 +122,5 @@ def remove_unused(host: Host) -> None:
     kept = {path.resolve() for path in (host.layout.current, host.layout.previous, Path(sys.prefix))}
     for directory in host.layout.releases.iterdir():
         if directory.is_dir() and directory.resolve() not in kept and host.change(directory):
+            (directory / packing.VERSION_FILE).unlink(missing_ok=True)  # a half-deleted release must not look complete
             shutil.rmtree(directory)

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import tempfile
+import shutil
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -177,6 +176,8 @@ def init(host: Host, options: Options) -> dict[str, Any]:
         member.apply(host, plan.member, options.timeout_s)
     host.progress("the control plane is ready")
     with member.connect(host, [member.grpc_address(plan.member)]) as client:
+        if any(other.name == plan.name and other.role == other.LEARNER for other in client.members().members):
+            member.join(host, plan.member, [member.grpc_address(plan.member)], options.timeout_s)  # it was interrupted
         result = _finish_control_host(host, plan, client, options.timeout_s)
         for key, control, ttl_s in (("join", False, NODE_TOKEN_TTL_S), ("joinControl", True, CONTROL_TOKEN_TTL_S)):
             created = client.create_join_token(ttl_seconds=ttl_s, control=control, description="steer cluster init")
@@ -201,9 +202,12 @@ def _new_keys(host: Host) -> dict[str, bytes]:
             f"{host.layout.member_data} has a cluster's data, but its keys in {host.layout.pki} are missing: restore "
             "them from a backup or another control host, or delete the data with `steer cluster uninstall --force`"
         )
-    with tempfile.TemporaryDirectory(dir=host.layout.run) as directory:
-        files.create_ca(Path(directory), SystemClock())
-        return PkiFolder(Path(directory)).shared_files()
+    directory = host.layout.run / "new-keys"
+    shutil.rmtree(directory, ignore_errors=True)  # of an interrupted run
+    files.create_ca(directory, SystemClock())
+    keys = PkiFolder(directory).shared_files()
+    shutil.rmtree(directory)
+    return keys
 
 
 def _install_member(host: Host, plan: Plan, keys: dict[str, bytes]) -> None:
@@ -264,7 +268,7 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
     if not control and (options.control_flags or options.tls_sans or options.runs_pods is False):
         raise InstallError("the options of a control host need --control")
     shared, cluster_ahead_s = Settings.read(host), 0.0
-    servers = [server]
+    servers = founding.join_servers(host) if server in founding.join_servers(host) else [server]
     is_new = shared is None if control else agent.needs_token(host, name)
     if is_new:
         offer = bootstrap.prepare_join(server, token, name, control=control, has_joined=identity is not None)

@@ -67,6 +67,7 @@ def prepare(host: Host, request: Request) -> None:
 
 
 def _activate(host: Host, request: Request) -> None:
+    host.remove(host.layout.upgrade_journal)
     release.activate(host, host.layout.releases / request.release)
     release.remove_unused(host)
 

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-import re
 import sys
-from contextlib import redirect_stdout
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout, suppress
+from enum import StrEnum, auto
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
+import msgspec
 
-from installer import member, units, userconfig
+from control.ca.files import PkiFolder
+from control.member import record
+from installer import member, services, units, userconfig
 from installer.flags import Flags
 from installer.host import FILES, Host, InstallError, run
 from installer.units import AGENT, MEMBER
@@ -19,12 +23,43 @@ from steersman.cli.admin.drain import drain_node
 from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman.types import Node
+from steersman.v1 import cluster_pb2 as pb
+
+
+class Effect(StrEnum):
+    """What an uninstall does to the cluster."""
+
+    LEAVES = auto()
+    DELETES = auto()
+    UNKNOWN = auto()  # the control plane is unreachable, and may have other members
+
+
+CONSEQUENCES: Final = {  # for the confirmation
+    Effect.LEAVES: "",
+    Effect.DELETES: ", and delete the cluster with its objects, images and snapshots",
+    Effect.UNKNOWN: ", and delete its copy of the cluster's data, which may be the last one or needed for quorum",
+}
+
+
+class Journal(msgspec.Struct, frozen=True):
+    """What a repeated uninstall cannot find out again, because the member is stopped and its keys may be deleted."""
+
+    name: str
+    effect: Effect
+    warnings: list[str]
+
+
+def _unfinished(host: Host) -> Journal | None:
+    path = host.layout.uninstall_journal
+    if not path.exists() or services.is_active(MEMBER):
+        return None
+    return msgspec.json.decode(path.read_bytes(), type=Journal)
 
 
 def is_installed(host: Host) -> bool:
     layout = host.layout
     paths = (layout.unit(MEMBER), layout.unit(AGENT), layout.cluster_file, layout.pki, layout.member_data)
-    return any(map(Path.exists, (*paths, layout.releases)))
+    return any(map(Path.exists, (*paths, layout.first_start, layout.uninstall_journal, layout.releases)))
 
 
 def volumes(host: Host) -> list[str]:
@@ -33,85 +68,117 @@ def volumes(host: Host) -> list[str]:
     return sorted({entry.name.partition(".")[0] for entry in entries if entry.name != "lost+found"} - {""})
 
 
-def is_last_member(host: Host, *, force: bool) -> bool:
-    """Whether removing this host deletes the cluster. Raises InstallError if that would strand nodes, or is unknown."""
+def effect_on_cluster(host: Host, *, force: bool) -> Effect:
+    """Raises InstallError if the control plane is unreachable or nodes would lose it, unless `force` is set."""
+    if journal := _unfinished(host):
+        return journal.effect
     flags = units.installed_flags(host.layout, MEMBER)
     if flags is None:
-        return False
+        return Effect.LEAVES
     name = flags.get("--name")
     try:
-        with member.connect(host, _servers(host, flags)) as client:
-            if any(other.name != name and other.role != other.LEARNER for other in client.members().members):
-                return False
+        with _connect(host, flags) as client:
+            if any(not _is_local(other, flags) and other.role != other.LEARNER for other in client.members().members):
+                return Effect.LEAVES
             others = [node.name for node in client.list(Node) if node.name != name]
     except (ApiError, ConfigError) as error:
         if force:
-            return True
+            known = record.read(PkiFolder(host.layout.pki), name)
+            return Effect.DELETES if known and not known.peers else Effect.UNKNOWN
         raise InstallError(
-            f"cannot reach the control plane to remove {name} from it ({error}). To uninstall anyway, add --force, and "
-            f"run `steer cluster remove {name}` on another control host"
+            f"cannot reach the control plane to remove {name} from it ({error}). The cluster may need this member for "
+            f"its quorum, so try `sudo systemctl start {MEMBER}` first. To delete the member's data anyway, add --force"
         ) from None
     if others and not force:
         raise InstallError(
             f"{name} is the last member of a cluster that still has the nodes {', '.join(others)}: uninstall them and "
             "run `steer delete node` first, or add --force to delete the cluster anyway"
         )
-    return True
+    return Effect.DELETES
 
 
-def _servers(host: Host, flags: Flags) -> list[str]:
-    """The local member, and those that it joined through: a member that has been removed cannot answer."""
-    first_start = host.layout.first_start.read_text() if host.layout.first_start.exists() else ""
-    joined_through = re.findall(r"--join[= ](\S+)", first_start)
-    return [member.grpc_address(flags), *(address for listed in joined_through for address in listed.split(","))]
+def _connect(host: Host, flags: Flags) -> Client:
+    """The local member comes last, because it may be down or already removed."""
+    return member.connect(host, [*member.peers(host, flags), member.grpc_address(flags)])
 
 
-def uninstall(host: Host, *, last_member: bool, delete_volumes: bool, force: bool, timeout_s: float) -> dict[str, Any]:
+def _is_local(other: pb.Member, flags: Flags) -> bool:
+    """A host that has replaced this one may have the same name."""
+    same_address = not member.has_raft(flags) or other.raft_address == flags.get("--raft-listen")
+    return other.name == flags.get("--name") and same_address
+
+
+def uninstall(host: Host, effect: Effect, *, delete_volumes: bool, force: bool, timeout_s: float) -> dict[str, Any]:
     """Raises InstallError if the host cannot leave its cluster, unless `force` is set."""
     layout = host.layout
-    member_flags, agent_flags = (units.installed_flags(layout, unit) for unit in (MEMBER, AGENT))
-    name = (member_flags or agent_flags or Flags()).get("--name")
     kept = [] if delete_volumes else volumes(host)
-    if member_flags is not None:
-        if not last_member:
-            try:
-                _leave(host, member_flags, timeout_s, has_agent=agent_flags is not None)
-            except (ApiError, click.ClickException) as error:
-                if not force:
-                    raise InstallError(
-                        f"{name} could not leave the cluster: {error}. Fix that, or add --force"
-                    ) from None
-                host.warn(
-                    f"{name} could not leave the cluster: {error}. Run `steer cluster remove {name}` on a control host"
-                )
-        cluster = layout.cluster_file.read_text().split()[0] if layout.cluster_file.exists() else ""
-        userconfig.remove(host, cluster, member.server_url(member_flags))
-    elif agent_flags is not None:
-        host.warn(f"a node cannot delete its own Node object: run `steer delete node {name}` on a control host")
+    if journal := _unfinished(host):
+        for warning in journal.warnings:
+            host.warn(warning)
+    else:
+        name = _leave(host, effect, timeout_s, force=force)
+        journal = Journal(name, effect, host.warnings)
+        # A full disk must not prevent the uninstall. Without the journal, a repeated run may need --force.
+        with suppress(OSError):
+            host.write(layout.uninstall_journal, msgspec.json.encode(journal))
     # The script deletes the release that this process may run from, so nothing can be imported after it.
     host.change("uninstall")
-    script = (FILES / "leave.sh").read_text()
-    run("sh", "-c", script, "leave.sh", layout.data, layout.etc, layout.home, "" if delete_volumes else "keep-volumes")
-    return {"name": name, "clusterDeleted": last_member, "keptVolumes": kept}
+    run("sh", FILES / "leave.sh", layout.data, layout.etc, layout.home, "" if delete_volumes else "keep-volumes")
+    return {"name": journal.name, "clusterDeleted": effect is Effect.DELETES, "keptVolumes": kept}
 
 
-def _leave(host: Host, flags: Flags, timeout_s: float, *, has_agent: bool) -> None:
+def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> str:
+    """Remove the host from the cluster, and the cluster from the users' configurations. Return the host's name."""
+    layout = host.layout
+    flags, agent_flags = (units.installed_flags(layout, unit) for unit in (MEMBER, AGENT))
+    name = (flags or agent_flags or Flags()).get("--name")
+    if flags is None:
+        if agent_flags is not None:
+            host.warn(f"a node cannot delete its own Node object: run `steer delete node {name}` on a control host")
+        return name
+
+    @contextmanager
+    def attempt(failure: str, remedy: str) -> Iterator[None]:
+        try:
+            yield
+        except (ApiError, ConfigError, click.ClickException) as error:
+            if not force:
+                raise InstallError(f"{failure}: {error}. Fix that, or add --force") from None
+            host.warn(f"{failure}: {error}. {remedy}")
+
+    if effect is not Effect.DELETES:
+        with attempt(f"{name} could not be drained", "Its containers are killed"), _connect(host, flags) as client:
+            if _has_node(client, agent_flags):
+                with redirect_stdout(sys.stderr):
+                    client.call(lambda connected: drain_node(connected, name, timeout=timeout_s))
+        remedy = (
+            f"If the cluster has other members, they still count {name} as a voter: run `steer cluster remove {name}` "
+            f"and `steer delete node {name}` on one of them. If they have no leader, see `steer cluster recover`"
+        )
+        with attempt(f"{name} could not leave the cluster", remedy):
+            _remove_member_and_node(host, flags, agent_flags)
+    cluster = layout.cluster_file.read_text().split()[0] if layout.cluster_file.exists() else ""
+    userconfig.remove(host, cluster, member.server_url(flags))
+    return name
+
+
+def _remove_member_and_node(host: Host, flags: Flags, agent_flags: Flags | None) -> None:
     name = flags.get("--name")
-    with member.connect(host, _servers(host, flags)) as client:
+    with _connect(host, flags) as client:
         members = client.members().members
-        if has_agent and _has_node(client, name):
-            with redirect_stdout(sys.stderr):
-                client.call(lambda connected: drain_node(connected, name, timeout=timeout_s))
-    with member.connect(
-        host, [other.grpc_address for other in members if other.name != name and other.grpc_address]
-    ) as client:
-        if any(other.name == name for other in members):
+    others = [other for other in members if not _is_local(other, flags)]
+    addresses = [other.grpc_address for other in others if other.grpc_address]
+    with member.connect(host, addresses or [member.grpc_address(flags)]) as client:
+        if len(others) < len(members):
             client.remove_member(name)
             host.progress(f"removed the member {name}")
-            member.warn_if_even(host, sum(other.name != name and other.role != other.LEARNER for other in members))
-        if has_agent and _has_node(client, name):
+            member.warn_if_even(host, sum(other.role != other.LEARNER for other in others))
+        if _has_node(client, agent_flags):
             client.delete(Node, name)
 
 
-def _has_node(client: Client, name: str) -> bool:
-    return any(node.name == name for node in client.list(Node))
+def _has_node(client: Client, agent_flags: Flags | None) -> bool:
+    if agent_flags is None:
+        return False
+    name, address = agent_flags.get("--name"), agent_flags.get("--address")
+    return any(node.name == name and node.internal_ip in (address, "") for node in client.list(Node))

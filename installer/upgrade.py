@@ -2,6 +2,10 @@
 
 The units are written again by the new release's installer, with the flags that they have. That also takes over a host
 that the playbooks of an earlier release have installed.
+
+A journal keeps the host's earlier state until the switch has succeeded or has been reverted. After a rollback, the
+links `current` and `previous` name the same release. Repeating the rollback therefore changes nothing, even though the
+older release's installer runs it.
 """
 
 from __future__ import annotations
@@ -13,6 +17,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
+
+import msgspec
 
 from installer import agent, member, packing, release, services, units
 from installer.flags import Flags
@@ -29,8 +35,19 @@ LEASE, LEASE_NAMESPACE = "steersman-upgrade", "kube-system"
 AS_ROOT: Final = 'sudo=; [ "$(id -u)" = 0 ] || sudo="sudo -n"; $sudo'
 # The release's directory, wherever an inventory has put it.
 FIND_CURRENT: Final = (
-    r"current=$(sed -n 's,^ExecStart=\(.*\)/bin/steer-.*,\1,p' /etc/systemd/system/steersman-*.service | head -n 1)"
+    f"current=$(cd /etc/systemd/system; cat {MEMBER}.service {AGENT}.service 2>/dev/null | "
+    r"sed -n 's,^ExecStart=\(.*\)/bin/steer-.*,\1,p' | head -n 1)"
 )
+
+
+class Journal(msgspec.Struct, frozen=True):
+    """An unfinished switch from `origin` to `target`, with the previous release and the units from before it."""
+
+    origin: str
+    target: str
+    is_rollback: bool
+    previous: str
+    units: dict[str, str]
 
 
 def installed_servers(host: Host) -> dict[str, Flags]:
@@ -45,43 +62,90 @@ def has_installer(directory: Path) -> bool:
     return any(directory.glob("lib/*/site-packages/steersman_servers/installer"))
 
 
+def _unfinished(host: Host) -> Journal | None:
+    """The journal, unless an earlier release's installer has since deleted a release that it needs."""
+    layout = host.layout
+    if not layout.upgrade_journal.exists():
+        return None
+    journal = msgspec.json.decode(layout.upgrade_journal.read_bytes(), type=Journal)
+    names = (journal.origin, journal.target)
+    return journal if all((layout.releases / name / packing.VERSION_FILE).exists() for name in names) else None
+
+
 def previous_release(host: Host) -> Path:
+    if journal := _unfinished(host):
+        return host.layout.releases / (journal.target if journal.is_rollback else journal.origin)
     if not host.layout.previous.exists():
         raise InstallError("this host has no previous release: pass the archive of the release to go back to")
     return host.layout.releases / host.layout.previous.resolve().name
 
 
-def switch(host: Host, directory: Path, timeout_s: float) -> dict[str, Any]:
+def _plan(host: Host, servers: dict[str, Flags], target: str, *, rollback: bool) -> Journal:
+    """Continue an interrupted switch. Its release becomes the origin of another upgrade only if it works."""
+    layout, journal = host.layout, _unfinished(host)
+    if journal and journal.is_rollback == rollback and (journal.target == target or not _works(host, servers)):
+        return msgspec.structs.replace(journal, target=target)
+    previous = layout.previous.resolve().name if layout.previous.exists() else ""
+    texts = {unit: layout.unit(unit).read_text() for unit in servers}
+    return Journal(layout.current.resolve().name, target, rollback, previous, texts)
+
+
+def _works(host: Host, servers: dict[str, Flags]) -> bool:
+    problems = {MEMBER: member.readiness_problem, AGENT: agent.readiness_problem}
+    with suppress(ApiError):
+        return not any(host.needs_restart(unit) or problems[unit](host, flags) for unit, flags in servers.items())
+    return False
+
+
+def switch(host: Host, directory: Path, timeout_s: float, *, rollback: bool = False) -> dict[str, Any]:
     """Run this host's servers from another release. Raises InstallError, after going back to the old release."""
-    servers, old = installed_servers(host), release.in_use(host)
-    assert old is not None
-    before, after = Release.read(old), Release.read(directory)
+    layout, servers = host.layout, installed_servers(host)
+    journal = _plan(host, servers, directory.name, rollback=rollback)
+    origin = layout.releases / journal.origin
+    before, after = Release.read(origin), Release.read(directory)
     for unit, flags in servers.items():
         _check_flags(directory, unit, flags)
-    texts = {unit: host.layout.unit(unit).read_text() for unit in servers}
-    older = host.layout.previous.readlink() if host.layout.previous.exists() else None
     with _only_control_host(host, servers.get(MEMBER), timeout_s):
+        if origin != directory:
+            host.write(layout.upgrade_journal, msgspec.json.encode(journal), mode=0o600)
         try:
-            release.activate(host, directory)
+            if origin == directory and not rollback:
+                _restore_links(host, journal)
+            else:
+                release.activate(host, directory, previous=directory if rollback else origin)
             _write_units(host, servers)
             _restart(host, servers, timeout_s)
         except InstallError as error:
-            host.progress(f"the upgrade failed; going back to {before}")
-            release.activate(host, host.layout.releases / old.name)
-            if older is None:
-                host.remove(host.layout.previous)
-            else:
-                host.link(host.layout.previous, older)
-            for unit, text in texts.items():
-                host.write(host.layout.unit(unit), text, restart=[unit])
+            if origin == directory:
+                raise
+            host.progress(f"the {'rollback' if rollback else 'upgrade'} failed; going back to {before}")
             try:
-                _restart(host, servers, timeout_s)
+                _revert(host, servers, journal, timeout_s)
             except InstallError as second:
                 raise InstallError(f"{error}\nThe rollback to {before} failed too: {second}") from None
             raise InstallError(f"{error}\nThis host was rolled back, and runs {before} again") from None
-    release.remove_unused(host)
+        host.remove(layout.upgrade_journal)
+    if not rollback:
+        release.remove_unused(host)
     name = next(iter(servers.values())).get("--name")
     return {"name": name, "version": after.version, "release": after.id, "previousRelease": before.id}
+
+
+def _restore_links(host: Host, journal: Journal) -> None:
+    releases = host.layout.releases
+    release.activate(host, releases / journal.origin, releases / journal.previous if journal.previous else None)
+    if not journal.previous:
+        host.remove(host.layout.previous)
+
+
+def _revert(host: Host, servers: dict[str, Flags], journal: Journal, timeout_s: float) -> None:
+    _restore_links(host, journal)
+    for unit, text in journal.units.items():
+        command = units.command_of(text)
+        if command and command[1] == servers.get(unit):  # flags that were changed after an interruption stay
+            host.write(host.layout.unit(unit), text, restart=[unit])
+    _restart(host, servers, timeout_s)
+    host.remove(host.layout.upgrade_journal)
 
 
 def _check_flags(directory: Path, unit: str, flags: Flags) -> None:
@@ -118,21 +182,35 @@ def _restart(host: Host, servers: dict[str, Flags], timeout_s: float) -> None:
 @contextmanager
 def _only_control_host(host: Host, flags: Flags | None, timeout_s: float) -> Iterator[None]:
     """Hold a Lease, so that two members never restart together. A member that does not work has nothing to lose."""
-    if flags is None or member.readiness_problem(host, flags):
+    if flags is None:
         yield
         return
     name = flags.get("--name")
-    with member.connect(host, [member.grpc_address(flags)]) as client:
-        if unhealthy := set(member.unhealthy_voters(client.members())) - {name}:
-            raise InstallError(
-                f"nothing was changed, because the member {min(unhealthy)} is unhealthy: see `steer cluster members`"
-            )
-        services.wait(lambda: _acquire(client, name, duration_s=round(4 * timeout_s)), timeout_s)
+    if not member.readiness_problem(host, flags):
+        with member.connect(host, [member.grpc_address(flags)]) as client:
+            if unhealthy := set(member.unhealthy_voters(client.members())) - {name}:
+                raise InstallError(
+                    f"nothing was changed, because the member {min(unhealthy)} is unhealthy: see `steer cluster members`"
+                )
+            services.wait(lambda: _acquire(client, name, duration_s=round(4 * timeout_s)), timeout_s)
     try:
         yield
     finally:
-        with member.connect(host, [member.grpc_address(flags)]) as client, suppress(ApiError):  # then it expires
-            client.delete(Lease, LEASE, LEASE_NAMESPACE)
+        _release_lease(host, flags)
+
+
+def _release_lease(host: Host, flags: Flags) -> None:
+    """An interrupted run may have taken it."""
+    with member.connect(host, [member.grpc_address(flags)]) as client:
+        try:
+            if client.get(Lease, LEASE, LEASE_NAMESPACE).spec.holder_identity == flags.get("--name"):
+                client.delete(Lease, LEASE, LEASE_NAMESPACE)
+        except ApiError as error:
+            if error.reason != "NotFound":
+                host.warn(
+                    f"cannot release the Lease {LEASE} ({error}): upgrades of other control hosts may wait until it "
+                    "expires, or until you repeat this command"
+                )
 
 
 def _acquire(client: Client, name: str, duration_s: int) -> str:
@@ -177,6 +255,22 @@ def hosts_in_order(client: Client, *, rollback: bool) -> dict[str, str]:
     return dict(reversed(hosts.items())) if rollback else hosts
 
 
+def not_upgraded(links: dict[str, list[str]]) -> set[str]:
+    """The hosts that still run the release that others go back to, given each host's current and previous release.
+
+    Raises:
+        InstallError: the hosts would swap releases.
+    """
+    targets = {previous for _, previous in links.values()}
+    behind = {name for name, (current, previous) in links.items() if current != previous and current in targets}
+    if behind == set(links):
+        raise InstallError(
+            "nothing was changed, because the hosts disagree about which release is the previous one: pass the "
+            "archive of the release to go back to"
+        )
+    return behind
+
+
 def over_ssh(
     hosts: dict[str, str], ssh: Sequence[str], archive: Path | None, timeout_s: float, progress: Callable[[str], None]
 ) -> list[dict[str, Any]]:
@@ -200,7 +294,17 @@ def over_ssh(
     installed = {name: Release.parse(on(name, f'{FIND_CURRENT}; {AS_ROOT} cat "$current/VERSION"')) for name in hosts}
     archives = {name: packing.archive_for(archive, installed[name].platform) for name in hosts} if archive else {}
     upgrade = f"cluster upgrade --timeout {timeout_s:g}s -o json"
+    read_links = (
+        f'{FIND_CURRENT}; for link in current previous; do basename "$(readlink -m "${{current%/*}}/$link")"; done'
+    )
+    skipped = set() if archive else not_upgraded({name: on(name, read_links).split() for name in hosts})
     for name in hosts:
+        if name in skipped:
+            version, _, current = installed[name]
+            progress(f"{name} was not upgraded, so it is not rolled back")
+            unchanged = {"name": name, "version": version, "release": current, "previousRelease": current}
+            results.append(unchanged | {"changed": False, "warnings": []})
+            continue
         progress(f"{'upgrading' if archive else 'rolling back'} {name}")
         steer = f'{FIND_CURRENT}; {AS_ROOT} "$current/bin/steer"'
         if archive:

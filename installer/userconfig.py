@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -98,8 +99,9 @@ def remove(host: Host, cluster: str, server: str) -> None:
         for path in contexts.steer_files(user):
             with contexts.opened(path, user):
                 if _is_ours(path, cluster):
+                    with suppress(FileNotFoundError):
+                        shutil.rmtree(_credentials(path, cluster))
                     configuration.forget(cluster, path)
-                    shutil.rmtree(_credentials(path, cluster), ignore_errors=True)
         path = contexts.kubectl_file(user)
         with contexts.opened(path, user):
             present = kubeconfig.read(path)

@@ -37,10 +37,11 @@ def read(pki: PkiFolder, name: str) -> MemberRecord | None:
 
 async def write(config: MemberConfig, members: Members) -> None:
     """A failure is only logged: a read-only PKI directory must not stop the member."""
-    if config.store != EMBEDDED:
+    addresses = members.grpc_addresses() or config.join  # a joining member may not have received the membership yet
+    if config.store != EMBEDDED or not addresses:
         return
     own = (config.advertised_grpc, members.grpc_address(config.name))
-    peers = [address for address in members.grpc_addresses() or config.join if address not in own]
+    peers = [address for address in addresses if address not in own]
     path = PkiFolder(config.pki_dir).membership
     try:
         await asyncio.to_thread(files.replace, path, msgspec.json.encode(MemberRecord(config.name, peers)))

@@ -1,17 +1,20 @@
 #!/bin/sh
 # Run on a host that leaves the cluster: end Steersman's containers and processes, undo its network, and remove its files.
 # `steer cluster uninstall` and drain-and-remove-node.yml run it. It needs no release, so it works on a host of any version.
+# It removes things by their exact names, because the administrator's may have similar ones. It can be repeated after a failure.
 #   leave.sh DATA ETC HOME [keep-volumes]
 set -eu
 export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 data=$1 etc=$2 home=$3 volumes=${4:-}
 units=/etc/systemd/system
 ours() { ctr --namespace steersman "$@"; }
+# Listings are assigned to variables, because a pipeline would hide their failure.
 mounts_below() { # the deepest first
-  set -- "$(readlink -m "$1")"
-  findmnt --raw --noheadings --output TARGET | sort -r | while read -r encoded; do
-    mount=$(env printf %b "$encoded")
-    case $mount in "$1"/*) printf '%s\n' "$mount" ;; esac
+  parent=$(readlink -m "$1") && table=$(findmnt --raw --noheadings --output TARGET) || return
+  table=$(printf '%s\n' "$table" | sort -r) || return
+  printf '%s\n' "$table" | while read -r encoded; do
+    case $encoded in *\\*) mount=$(env printf %b "$encoded") || exit ;; *) mount=$encoded ;; esac
+    case $mount in "$parent"/*) printf '%s\n' "$mount" ;; esac
   done
 }
 
@@ -22,8 +25,14 @@ done
 for cgroup in /sys/fs/cgroup /sys/fs/cgroup/systemd; do
   find $cgroup/system.slice/steersman-node.service -name cgroup.procs -exec cat {} + 2>/dev/null | xargs -r kill -KILL || true
 done
+# Containers outlive containerd, which is needed to stop them.
+[ ! -d /run/containerd/io.containerd.runtime.v2.task/steersman ] || systemctl start containerd || {
+  echo "the containers cannot be stopped without containerd: start it or reboot this host, and try again" >&2
+  exit 1
+}
 if systemctl is-active --quiet containerd; then
-  ours tasks list --quiet | while read -r container; do ours tasks delete --force "$container" >/dev/null 2>&1 || true; done
+  tasks=$(ours tasks list --quiet)
+  for container in $tasks; do ours tasks delete --force "$container" >/dev/null 2>&1 || true; done
   ours containers list --quiet | while read -r container; do ours containers delete "$container" || true; done
   ours leases list --quiet | while read -r lease; do ours leases delete "$lease" >/dev/null || true; done
   ours images list --quiet | while read -r image; do ours images delete --sync "$image" >/dev/null || true; done
@@ -40,7 +49,9 @@ fi
 # Pods' volumes and namespaces are mounts.
 if [ -d "$data/node" ]; then
   for directory in "$data/node" "$data/volumes" /var/lib/kubelet; do
-    mounts_below "$directory" | while IFS= read -r mount; do umount --lazy "$mount" || ! mountpoint --quiet "$mount"; done
+    mounts=$(mounts_below "$directory")
+    [ -n "$mounts" ] || continue
+    printf '%s\n' "$mounts" | while IFS= read -r mount; do umount --lazy "$mount" || ! mountpoint --quiet "$mount" || exit; done
   done
   for directory in /var/log/pods /var/log/containers; do
     ! mountpoint --quiet $directory || umount --lazy $directory
@@ -49,9 +60,19 @@ if [ -d "$data/node" ]; then
   ! findmnt --noheadings --output FSROOT /var/lib/kubelet | tail -n 1 | grep -q '/kubelet$' || umount --lazy /var/lib/kubelet
 fi
 # The loop devices of block volumes. Those of mounted volumes are detached automatically.
-losetup --list --noheadings --output NAME,AUTOCLEAR,BACK-FILE |
-  awk -v volumes="$(readlink -m "$data/volumes")/" '$2 == 0 && index($3, volumes) == 1 { print $1 }' | xargs -r -n 1 losetup --detach
+# Those of a lab on this machine show the same directory, but their files do not exist here.
+parent=$(readlink -m "$data/volumes")
+devices=$(losetup --list --noheadings --output NAME,AUTOCLEAR,BACK-FILE)
+printf '%s\n' "$devices" | while read -r device autoclear file; do
+  case $autoclear$file in 0"$parent"/*) [ ! -e "$file" ] || losetup --detach "$device" ;; esac
+done
 for link in /sys/class/net/st-*; do
+  case ${link##*/st-} in
+  br0 | vx0 | wg[01] | probe[01]) ;;
+  *[!0-9a-f]*) continue ;;
+  ????????????) ;; # a pod's
+  *) continue ;;
+  esac
   [ ! -e "$link" ] || ip link delete "${link##*/}" || [ ! -e "$link" ]
 done
 
@@ -63,7 +84,7 @@ for iptables in $backends; do
   "$iptables" -S 2>/dev/null | sed -n "/$rule/s/^-A/-D/p" | xargs -r -L 1 "$iptables" --wait
 done
 if command -v nft >/dev/null; then
-  nft list tables | grep -E '^table [a-z0-9]+ steersman' | while read -r _ family name; do nft delete table "$family" "$name"; done
+  for table in steersman steersman-firewall; do nft "add table ip $table; delete table ip $table"; done
   nft --handle --terse list ruleset 2>/dev/null |
     awk -v rule="$rule" '$1 == "table" { table = $2 " " $3 } $1 == "chain" { chain = $2 } index($0, rule) { print "delete rule", table, chain, "handle", $NF }' |
     nft --file -
@@ -75,21 +96,30 @@ rm -f /etc/modules-load.d/steersman.conf /etc/sysctl.d/90-steersman.conf /etc/ch
 [ "$volumes" = keep-volumes ] && volumes= || volumes=$data/volumes
 for directory in "$data"/control "$data"/control.before-* "$data"/node "$volumes"; do
   [ -d "$directory" ] || continue
-  if [ -n "$(mounts_below "$directory")" ]; then
+  mounts=$(mounts_below "$directory")
+  if [ -n "$mounts" ]; then
     echo "$directory was not deleted, because something is mounted in it: unmount that, and try again" >&2
     exit 1
   fi
   find "$directory/" -xdev -mindepth 1 -delete
   rmdir "$directory" 2>/dev/null || true
 done
-rm -f $units/steersman-*.service $units/steersman-clock.timer
+rm -rf "$etc/pki" "$etc/node" /run/steersman-installer/restart-*
+# A user with another home directory was not created by the installer.
+! grep -q "^steersman:.*:$data:[^:]*\$" /etc/passwd || userdel steersman || true
+systemctl reset-failed steersman-control steersman-node steersman-pods steersman-clock 2>/dev/null || true
+# A repeated run finds the directories through the units, and needs the programs, so these go last.
+rm -f "$etc/cluster" "$etc/first-start" "$etc/no-agent" "$etc/firewall" "$etc/autoscaler.yaml" "$home/upgrade.json" \
+  $units/steersman-clock.timer $units/steersman-clock.service $units/steersman-pods.service \
+  $units/steersman-node.service $units/steersman-control.service "$etc/uninstall.json"
 systemctl daemon-reload
-systemctl reset-failed 'steersman-*' || true
-# The programs go last, so that a run that fails can be repeated.
-for program in steer steer-control steer-node; do
-  [ "$(readlink /usr/local/bin/$program)" != "$home/current/bin/$program" ] || rm /usr/local/bin/$program
+links=
+for program in steer-control steer-node steer; do
+  [ -L /usr/local/bin/$program ] || continue
+  target=$(readlink /usr/local/bin/$program)
+  [ "$target" != "$home/current/bin/$program" ] || links="$links /usr/local/bin/$program"
 done
-rm -rf "$home/releases" "$home/current" "$home/previous" "$etc/pki" "$etc/node" /run/steersman-installer/restart-*
-(cd "$etc" 2>/dev/null && rm -f cluster first-start no-agent firewall autoscaler.yaml) || true # the administrator's files stay
-rmdir "$home" "$etc" "$data/volumes" "$data/shared" "$data" 2>/dev/null || true
-userdel steersman 2>/dev/null || true
+# A release without its file VERSION is not taken for a complete one.
+# shellcheck disable=SC2086
+rm -rf $links "$home/current" "$home/previous" "$home"/releases/*/VERSION "$home/releases"
+rmdir "$home" "$etc" "$data/volumes" "$data/shared" "$data" 2>/dev/null || true # the administrator's files stay

@@ -14,10 +14,11 @@ import subprocess
 import sys
 import threading
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from enum import StrEnum
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from steersman.errors import ApiError
 from steersman.transport import GrpcDuplex, GrpcTransport
@@ -55,14 +56,19 @@ class Point(NamedTuple):
 class Injector:
     """Counts steps, passes each point to `record`, and triggers the point whose ID is `target`."""
 
+    current: ClassVar[Injector]  # the installed one
+
     def __init__(self, target: str, record: Callable[[Point], None]) -> None:
         self._target = target
         self._record = record
         self._counts = Counter[str]()
         self._lock = threading.RLock()
+        self._is_simulating = False
 
     def step(self, name: str, detail: str, *faults: Fault) -> Fault | None:
         """Return the fault that the caller must inject, if any. Does not return for `Fault.KILL`."""
+        if self._is_simulating:
+            return None
         with self._lock:
             self._counts[name] += 1
             for fault in faults:
@@ -74,7 +80,22 @@ class Injector:
                     return fault
         return None
 
+    @contextmanager
+    def simulated(self, name: str, error: Exception, *, reads: bool = False) -> Iterator[None]:
+        """Make a call to a test's model of a server one step, whatever the model does."""
+        fault = self.step(name, "", *((Fault.FAIL,) if reads else CALL_FAULTS))
+        if fault is Fault.FAIL:
+            raise error
+        self._is_simulating = True
+        try:
+            yield
+        finally:
+            self._is_simulating = False
+        if fault:
+            raise error
+
     def install(self) -> None:
+        Injector.current = self
         self._patch_calls()
         self._patch_streams()
         self._patch_subprocesses()

@@ -16,7 +16,7 @@
       set -e
       umask 022
       cd {{ steersman_home | quote }}/releases
-      rm -rf {{ common_release.id }}.part
+      rm -rf {{ common_release.id }} {{ common_release.id }}.part
       mkdir {{ common_release.id }}.part
       tar -xzf {{ common_release.archive | basename | quote }} --no-same-owner -C {{ common_release.id }}.part
       mv {{ common_release.id }}.part {{ common_release.id }}

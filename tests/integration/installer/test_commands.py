@@ -1,0 +1,218 @@
+"""The installer's commands when they are interrupted, repeated, or run on a host that has lost its data."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from installer import userconfig
+from installer.host import Host
+from installer.units import AGENT, MEMBER
+from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Machine
+from tests.interruptions import Result, Scenario, interrupt_each_step, run
+
+INIT = f"init --name {NAME} --address {ADDRESS}"
+JOIN = f"join {OTHERS['second']} --name {NAME} --address {ADDRESS} --token-file token"
+UNINSTALL = "uninstall --yes --keep-volumes -o json"
+ROLLBACK = "upgrade --rollback"
+FIRST_RESTART = "kill at systemctl restart #1"
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Machine:
+    machine = Machine(tmp_path / "machine")
+    machine.create()
+    return machine
+
+
+def add_other_members(machine: Machine) -> None:
+    with machine.model() as model:
+        model.cluster.addresses |= OTHERS
+
+
+def first_of_three(machine: Machine) -> None:
+    machine.steer(INIT)
+    add_other_members(machine)
+
+
+def upgraded(machine: Machine) -> None:
+    first_of_three(machine)
+    machine.steer("upgrade v2.tgz")
+
+
+def stop_member(machine: Machine, *, lose_data: bool = False) -> None:
+    with machine.model() as model:
+        del model.running[MEMBER]
+    if lose_data:
+        shutil.rmtree(machine.layout.member_data / "raft")
+
+
+def removed_without_data(machine: Machine) -> None:
+    first_of_three(machine)
+    stop_member(machine, lose_data=True)
+    with machine.model() as model:
+        model.cluster.remove_member(NAME)
+
+
+def releases(machine: Machine) -> tuple[str, str]:
+    """The release that both servers run, and the one to roll back to."""
+    running = machine.read().running
+    assert running[MEMBER] == running[AGENT] == machine.layout.current.resolve().name
+    return running[MEMBER], machine.layout.previous.resolve().name
+
+
+def state(machine: Machine) -> object:
+    def describe(path: Path) -> object:
+        if path.is_symlink():
+            return path.readlink()
+        is_stable = path.suffix == ".service" or path.name in ("first-start", "config.yaml", "firewall")
+        return oct(path.stat().st_mode), re.sub(r"sha256:\w+", "", path.read_text()) if is_stable else ""
+
+    paths = (path for path in machine.root.rglob("*") if path.is_symlink() or path.is_file())
+    return machine.read(), {str(path.relative_to(machine.root)): describe(path) for path in paths}
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(
+    ("before", "line"),
+    [
+        pytest.param(lambda _: None, INIT, id="init"),
+        pytest.param(removed_without_data, INIT, id="rejoin"),
+        pytest.param(add_other_members, JOIN, id="join-node"),
+        pytest.param(add_other_members, f"{JOIN} --control", id="join-control"),
+        pytest.param(upgraded, "upgrade v3.tgz", id="upgrade"),
+        pytest.param(upgraded, "upgrade broken.tgz", id="failing-upgrade"),
+        pytest.param(upgraded, ROLLBACK, id="rollback"),
+        pytest.param(first_of_three, UNINSTALL, id="uninstall"),
+        pytest.param(lambda machine: machine.steer(INIT), UNINSTALL, id="uninstall-last"),
+    ],
+)
+def test_an_interrupted_command_can_be_repeated(
+    machine: Machine, tmp_path: Path, before: Callable[[Machine], object], line: str
+) -> None:
+    before(machine)
+    machine.layout.volumes.mkdir(parents=True)
+    (machine.layout.volumes / "pvc-1").write_text("precious")
+    shutil.copytree(machine.root, tmp_path / "start", symlinks=True)
+    command = machine.command(line, expected_error="was rolled back" if "broken" in line else "")
+
+    def check(result: Result) -> None:
+        assert "Traceback" not in result.output
+        assert (machine.layout.volumes / "pvc-1").read_text() == "precious"
+        for version in machine.layout.releases.glob("v?/VERSION"):
+            assert {path.name for path in version.parent.iterdir()} >= {"bin", "COMPILED", "pyvenv.cfg"}
+        if result.status == 0 and re.search(r"warning: .*repeat this command", result.output):
+            machine.steer(line, status=None)
+        if "warning: the cluster was not removed from your configuration" in result.output:
+            assert (
+                run(
+                    partial(userconfig.remove, Host(progress=print), "steersman", f"https://{ADDRESS}:6443"),
+                    machine.env,
+                ).status
+                == 0
+            )
+
+    @contextmanager
+    def prepare() -> Iterator[Scenario]:
+        shutil.rmtree(machine.root)
+        shutil.copytree(tmp_path / "start", machine.root, symlinks=True)
+        yield Scenario(command, lambda: state(machine), check, machine.env)
+
+    # Setting the owner or mode of an open temporary file leaves the same state as the steps around it.
+    assert interrupt_each_step(prepare, sample=1, where=lambda point: not point.detail.isdigit())
+
+
+def as_an_earlier_release_left_it(machine: Machine) -> None:
+    (machine.layout.pki / "membership.json").unlink()
+    machine.layout.first_start.write_text(f"STEERSMAN_MEMBERS=--initial-cluster={NAME}={ADDRESS}:7444\n")
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_the_only_member_does_not_start_over_without_its_data(machine: Machine, is_old: bool) -> None:
+    machine.steer(INIT)
+    stop_member(machine, lose_data=True)
+    if is_old:
+        as_an_earlier_release_left_it(machine)
+    assert "will not create a second, empty cluster" in machine.steer(INIT, status=1).output
+    machine.steer("upgrade v2.tgz", status=1)
+    assert machine.read().foundings == 1
+
+
+def test_init_on_a_joined_host_without_its_data_rejoins(machine: Machine) -> None:
+    add_other_members(machine)
+    machine.steer(f"{JOIN} --control")
+    stop_member(machine, lose_data=True)
+    assert f"steer cluster remove {NAME}" in machine.steer(INIT, status=1).output
+    with machine.model() as model:
+        model.cluster.remove_member(NAME)
+    machine.steer(INIT)
+    assert (machine.read().foundings, machine.read().cluster.members().voters) == (0, 3)
+
+
+def test_init_after_an_interrupted_join_founds_nothing(machine: Machine) -> None:
+    add_other_members(machine)
+    machine.steer(f"{JOIN} --control", interrupt="kill at sync #1")
+    machine.steer(INIT)
+    assert (machine.read().foundings, machine.read().cluster.members().voters) == (0, 3)
+
+
+def test_a_second_rollback_changes_nothing(machine: Machine) -> None:
+    upgraded(machine)
+    machine.steer(ROLLBACK)
+    assert "already runs" in machine.steer(ROLLBACK).output
+    assert releases(machine) == ("v1", "v1")  # so the installer of an earlier release also stays there
+
+
+@pytest.mark.parametrize(
+    ("interrupted", "point", "then", "expected"),
+    [
+        ("upgrade broken.tgz", FIRST_RESTART, "upgrade broken.tgz", ("v2", "v1")),
+        ("upgrade broken.tgz", FIRST_RESTART, "upgrade v3.tgz", ("v3", "v2")),
+        ("upgrade broken.tgz", "kill at systemctl restart #2", ROLLBACK, ("v2", "v2")),
+        (ROLLBACK, FIRST_RESTART, ROLLBACK, ("v1", "v1")),
+    ],
+)
+def test_the_last_working_release_is_remembered(
+    machine: Machine, interrupted: str, point: str, then: str, expected: tuple[str, str]
+) -> None:
+    upgraded(machine)
+    machine.steer(interrupted, interrupt=point)
+    machine.steer(then, status=int("broken" in then))
+    assert releases(machine) == expected
+    assert ("Lease", "steersman-upgrade") not in machine.read().cluster.objects
+
+
+def test_a_forced_uninstall_removes_the_voter_of_a_member_that_is_down(machine: Machine) -> None:
+    first_of_three(machine)
+    stop_member(machine)
+    with machine.model() as model:
+        model.cluster.can_drain = False
+    assert '"clusterDeleted": false' in machine.steer(f"{UNINSTALL} --force").output
+    assert machine.read().cluster.addresses == OTHERS
+
+
+def test_a_forced_uninstall_names_the_voter_that_it_could_not_remove(machine: Machine) -> None:
+    first_of_three(machine)
+    stop_member(machine)
+    with machine.model() as model:
+        model.others_are_up = False
+    assert "--force" in machine.steer(UNINSTALL, status=1).output
+    output = machine.steer(f"{UNINSTALL} --force").output
+    assert '"clusterDeleted": false' in output
+    assert f"steer cluster remove {NAME}" in output
+
+
+def test_uninstalling_a_replaced_host_leaves_its_successor_of_the_same_name_alone(machine: Machine) -> None:
+    add_other_members(machine)
+    machine.steer(f"{JOIN} --control")
+    with machine.model() as model:
+        model.cluster.addresses[NAME] = "127.0.0.14"
+        model.cluster.register_node("127.0.0.14")
+    machine.steer(UNINSTALL)
+    assert machine.read().cluster == model.cluster
