@@ -140,7 +140,7 @@ def _prepare(host: Host, plan: Plan) -> None:
         directory = release.in_use(host) or release.install_running(host)
     else:
         directory = release.install_running(host)
-    system.prepare(host, plan.settings.cluster, runs_pods=plan.agent is not None)
+    system.prepare(host, plan.settings.cluster, runs_pods=plan.agent is not None, runs_member=plan.member is not None)
     release.activate(host, directory)
     if plan.agent is None:
         host.write(host.layout.without_agent, "")

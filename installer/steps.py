@@ -61,7 +61,10 @@ def prepare(host: Host, request: Request) -> None:
     """Prepare the operating system, and the release that the playbook has unpacked."""
     modules = system.MODULES if request.modules is None else request.modules
     sysctls = system.SYSCTLS if request.sysctls is None else request.sysctls
-    system.prepare(host, request.cluster, runs_pods=request.runs_pods, modules=modules, sysctls=sysctls)
+    runs_member = any(server.rpartition(":")[0] == request.address for server in request.servers)
+    system.prepare(
+        host, request.cluster, runs_pods=request.runs_pods, runs_member=runs_member, modules=modules, sysctls=sysctls
+    )
     if not host.dry_run:
         release.compile_bytecode(host.layout.releases / request.release)
 

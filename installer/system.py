@@ -39,8 +39,10 @@ def missing_programs(*, runs_pods: bool) -> list[str]:
     return [program for program in needed if packages.find(program) is None]
 
 
-def _missing_optional_packages(*, runs_pods: bool) -> list[str]:
+def _missing_optional_packages(*, runs_pods: bool, runs_member: bool) -> list[str]:
     missing = [package for program, package in OPTIONAL_ON_NODES.items() if runs_pods and not packages.find(program)]
+    if runs_member and not packages.find("restic"):  # for scheduled backups
+        missing.append("restic")
     if not any(map(Path.exists, CA_BUNDLES)):
         missing.append("ca-certificates")
     if not any(map(packages.find, TIME_DAEMONS)) and not shutil.which("systemd-timesyncd", path=SYSTEMD_PROGRAMS):
@@ -53,12 +55,17 @@ def prepare(
     cluster: str,
     *,
     runs_pods: bool,
+    runs_member: bool,
     modules: Sequence[str] = MODULES,
     sysctls: Mapping[str, object] = SYSCTLS,
 ) -> None:
     """Prepare the host, and record that it belongs to `cluster`. Raises InstallError."""
     # Optional packages are tried only once, so that a host that cannot get them does not ask its mirrors at every run.
-    optional = [] if host.layout.cluster_file.exists() else _missing_optional_packages(runs_pods=runs_pods)
+    optional = (
+        []
+        if host.layout.cluster_file.exists()
+        else _missing_optional_packages(runs_pods=runs_pods, runs_member=runs_member)
+    )
     _install(host, packages.packages_of(missing_programs(runs_pods=runs_pods)), optional)
     for directory in (host.layout.etc, host.layout.data):
         host.directory(directory)

@@ -178,6 +178,7 @@ def _description(topology: Topology, host: Host, secrets: dict[str, str]) -> dic
             "/etc/hosts": f"127.0.0.1 localhost\n{names}",
             "/etc/resolv.conf": _resolv_conf(topology),
             "/etc/hostname": f"{host.name}\n",
+            **({"/etc/passwd": restrictions.accounts()} if host.role == "control" else {}),
         },
         "services": _services(topology, host, secrets),
     }

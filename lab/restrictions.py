@@ -8,9 +8,11 @@ therefore breaks in a lab too. A setting that this module does not know is an er
 from __future__ import annotations
 
 import errno
+import os
 import socket
 import stat
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -25,6 +27,9 @@ DEFINITION: Final = steersman_servers.HOME / "control" / "member" / "restriction
 GROUPS_FILE: Final = Path(__file__).with_name("syscall-groups.txt")
 USER_ID: Final = 60998  # also the group. No account is created, and no tool allocates it. Envoy has 60999.
 DATA_DIRECTORY, ETC_DIRECTORY = "/var/lib/steersman", "/etc/steersman"
+BACKUP_DIRECTORY: Final = Path(
+    "/var/backups/steersman-lab"
+)  # on the machine: all members share it, and it outlives labs
 
 # Settings that are applied with this value only. `host_init.restrict` always applies the first group.
 FIXED: Final = {
@@ -129,6 +134,21 @@ def obstacle(control_flags: Sequence[str]) -> str:
     return ""
 
 
+def _backup_directory() -> list[str]:
+    """Create the directory for scheduled backups. Returns nothing if the machine does not allow that."""
+    with suppress(OSError):
+        BACKUP_DIRECTORY.mkdir(parents=True, exist_ok=True)
+        os.chown(BACKUP_DIRECTORY, USER_ID, USER_ID)
+        return [str(BACKUP_DIRECTORY)]
+    return []
+
+
+def accounts() -> str:
+    """A control host's /etc/passwd. ssh, which SFTP backups use, refuses to run for a user without an entry."""
+    member = f"steersman-lab:x:{USER_ID}:{USER_ID}::{DATA_DIRECTORY}:/usr/sbin/nologin\n"
+    return member + Path("/etc/passwd").read_text(errors="replace")
+
+
 def for_member(pki_directory: str) -> dict[str, Any]:
     """The `restrictions` of a member's service, as `host_init.restrict` takes them. Call `obstacle` first."""
     installation.refresh_bytecode()
@@ -138,7 +158,7 @@ def for_member(pki_directory: str) -> dict[str, Any]:
         "user": USER_ID,
         "umask": int(_settings()["UMask"][-1], 8),
         "owned": [DATA_DIRECTORY, ETC_DIRECTORY],
-        "writable": [DATA_DIRECTORY, pki_directory],
+        "writable": [DATA_DIRECTORY, pki_directory, *_backup_directory()],
         "hidden": sorted(hidden),
         "temporary": TEMPORARY_DIRECTORIES,
         "visible": [str(path) for path in visible],

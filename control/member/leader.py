@@ -63,6 +63,7 @@ class LeaderTasks:
     policies: PythonPolicies
     metrics_cache: MetricsCache
     prometheus: Prometheus | None
+    backup_schedule: Part
     prepared_term: int = field(default=0, init=False)  # the last term that began with everything in place
     _controllers: ControllerManager | None = field(default=None, init=False)
 
@@ -77,6 +78,7 @@ class LeaderTasks:
         self.prepared_term = self.context.leadership.term
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
+            "backup schedule": self.backup_schedule,
             "node sessions": partial(
                 self.sessions.lead,
                 partial(

@@ -29,6 +29,7 @@ from control.api.authentication.impersonation import impersonated, is_requested
 from control.api.authentication.methods import authentication, openid_pages
 from control.api.authorization import reviews as access_reviews
 from control.api.cluster.authority import AuthorityHandlers
+from control.api.cluster.backup_schedule import BackupScheduleHandlers, Scheduler
 from control.api.cluster.encryption import EncryptionHandlers, KeyRotation
 from control.api.cluster.members import MemberAddresses, Members
 from control.api.cluster.membership import MembershipHandlers
@@ -192,6 +193,7 @@ class Member:
             config, lambda: self._snapshots.save(cluster_pb2.SaveSnapshotRequest(), self.caller), clock, self.registry
         )
         backups.export_last_backup(self.store, self.registry)
+        self._backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)
         self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy)
         shown = self._pki.certificate, self._pki.key
         self._webhooks = WebhookClient(self.context, self._dial_pod, shown)
@@ -273,6 +275,7 @@ class Member:
             policies=self._policies,
             metrics_cache=self.metrics_cache,
             prometheus=self._prometheus,
+            backup_schedule=self._backup_schedule.lead,
         )
         self._grpc: GrpcServer | None = None
         self._bridged: BridgedServer | None = None
@@ -315,6 +318,7 @@ class Member:
             users,
             authority,
             pod_ranges,
+            self._backup_schedule,
             self._link,
             callers,
             self.clock,
@@ -446,6 +450,11 @@ class Member:
             self._rest.reload()
 
     # --- what the parts need of each other ---
+
+    def _backup_scheduler(self) -> Scheduler:
+        from control.member.backupschedule.scheduler import BackupScheduler  # noqa: PLC0415 - only with a schedule
+
+        return BackupScheduler(self.config, self.context, self.store.raft.status, self.members, self._link)
 
     def _converter(self, definition: Mapping[str, Any]) -> Converter | None:
         return converter_of(definition, self._webhooks, self.entropy)

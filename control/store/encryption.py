@@ -49,6 +49,7 @@ DERIVED_LIMIT: Final = 1_000
 SCAN_BYTES: Final = 1 << 20
 DEFAULT_RESOURCES: Final = ("secrets", "jointokens")
 JOIN_TOKENS: Final = "jointokens"
+CLUSTER_SECRETS: Final = "/cluster/secrets/"  # the members' own, which are not objects; encrypted whenever Secrets are
 
 
 class DecryptionError(StoreError):
@@ -72,6 +73,8 @@ def prefixes_of(resources: Iterable[str]) -> tuple[str, ...]:
     for resource in resources:
         plural, _, group = resource.partition(".")
         found.append("/bootstrap/tokens/" if resource == JOIN_TOKENS else f"/{group or 'core'}/{plural}/")
+        if resource == "secrets":
+            found.append(CLUSTER_SECRETS)
     return tuple(found)
 
 

@@ -155,6 +155,33 @@ steer backup restore --restic-flag: {takes: text, repeatable: true}
 steer backup restore --to: {takes: text}
 steer backup restore -o: {takes: choice, choices: [text, json], default: text}
 steer backup restore <1>: {takes: text, default: latest}
+steer backup schedule: {does: group}
+steer backup schedule delete: {does: command}
+steer backup schedule delete --output: {takes: choice, choices: [text, json], default: text}
+steer backup schedule delete -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule run: {does: command}
+steer backup schedule run --no-wait: {takes: nothing, default: true}
+steer backup schedule run --output: {takes: choice, choices: [text, json], default: text}
+steer backup schedule run --wait: {takes: nothing, default: true}
+steer backup schedule run -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule set: {does: command}
+steer backup schedule set --cacert: {takes: file}
+steer backup schedule set --keep: {takes: integer range, required: true}
+steer backup schedule set --max-duration: {takes: duration, default: 12h}
+steer backup schedule set --max-freeze: {takes: duration, default: 5m}
+steer backup schedule set --no-wait: {takes: nothing, default: true}
+steer backup schedule set --output: {takes: choice, choices: [text, json], default: text}
+steer backup schedule set --password-file: {takes: file}
+steer backup schedule set --repo: {takes: text, required: true}
+steer backup schedule set --ssh-key: {takes: file}
+steer backup schedule set --ssh-known-hosts: {takes: file}
+steer backup schedule set --time-zone: {takes: text, default: UTC}
+steer backup schedule set --wait: {takes: nothing, default: true}
+steer backup schedule set -o: {takes: choice, choices: [text, json], default: text}
+steer backup schedule set <1>: {takes: text, required: true}
+steer backup schedule status: {does: command}
+steer backup schedule status --output: {takes: choice, choices: [text, json], default: text}
+steer backup schedule status -o: {takes: choice, choices: [text, json], default: text}
 steer backup verify: {does: command}
 steer backup verify --output: {takes: choice, choices: [text, json], default: text}
 steer backup verify --password-file: {takes: file}

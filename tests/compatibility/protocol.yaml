@@ -142,6 +142,44 @@ steersman.v1.AttachStart.tty: 7 bool
 steersman.v1.Authority.expires: 2 string
 steersman.v1.Authority.hash: 1 string
 steersman.v1.Authority.signs: 3 bool
+steersman.v1.BackupCredentials.ca_pem: 5 bytes
+steersman.v1.BackupCredentials.password: 1 string
+steersman.v1.BackupCredentials.s3_access_key_id: 2 string
+steersman.v1.BackupCredentials.s3_region: 4 string
+steersman.v1.BackupCredentials.s3_secret_access_key: 3 string
+steersman.v1.BackupCredentials.ssh_key: 6 bytes
+steersman.v1.BackupCredentials.ssh_known_hosts: 7 bytes
+steersman.v1.BackupJob.credentials: 2 steersman.v1.BackupCredentials
+steersman.v1.BackupJob.status: 1 steersman.v1.BackupScheduleStatus
+steersman.v1.BackupJobResult.backup: 3 string
+steersman.v1.BackupJobResult.error: 1 string
+steersman.v1.BackupJobResult.prune_error: 4 string
+steersman.v1.BackupJobResult.repository_id: 2 string
+steersman.v1.BackupJobResult.warnings: 5 repeated string
+steersman.v1.BackupSchedule.cluster_name: 5 string
+steersman.v1.BackupSchedule.cron: 1 string
+steersman.v1.BackupSchedule.keep: 4 uint32
+steersman.v1.BackupSchedule.max_freeze_seconds: 6 uint32
+steersman.v1.BackupSchedule.repository: 3 string
+steersman.v1.BackupSchedule.time_zone: 2 string
+steersman.v1.BackupSchedule.timeout_seconds: 7 uint32
+steersman.v1.BackupScheduleStatus.cluster_id: 3 string
+steersman.v1.BackupScheduleStatus.failures: 12 uint32
+steersman.v1.BackupScheduleStatus.last_backup: 14 string
+steersman.v1.BackupScheduleStatus.last_result: 13 steersman.v1.BackupJobResult
+steersman.v1.BackupScheduleStatus.last_success: 15 string
+steersman.v1.BackupScheduleStatus.next_run: 7 string
+steersman.v1.BackupScheduleStatus.overdue_at: 8 string
+steersman.v1.BackupScheduleStatus.prune_failing_since: 16 string
+steersman.v1.BackupScheduleStatus.repository_id: 2 string
+steersman.v1.BackupScheduleStatus.running_on: 9 string
+steersman.v1.BackupScheduleStatus.runs: 11 uint64
+steersman.v1.BackupScheduleStatus.schedule: 1 steersman.v1.BackupSchedule
+steersman.v1.BackupScheduleStatus.step: 10 string
+steersman.v1.BackupScheduleStatus.suspended: 5 bool
+steersman.v1.BackupScheduleStatus.tag: 4 string
+steersman.v1.BackupScheduleStatus.updated: 6 string
+steersman.v1.BackupScheduleStatus.warnings: 17 repeated string
 steersman.v1.BatchRequest.Write.apply: 5 steersman.v1.ApplyRequest
 steersman.v1.BatchRequest.Write.create: 1 steersman.v1.CreateRequest
 steersman.v1.BatchRequest.Write.delete: 4 steersman.v1.DeleteRequest
@@ -191,8 +229,11 @@ steersman.v1.Cluster/AddPodRange: steersman.v1.PodRangeRequest -> steersman.v1.P
 steersman.v1.Cluster/AddUser: steersman.v1.AddUserRequest -> steersman.v1.AddUserResponse
 steersman.v1.Cluster/Announce: steersman.v1.AnnounceRequest -> steersman.v1.AnnounceResponse
 steersman.v1.Cluster/CaStatus: steersman.v1.CaStatusRequest -> steersman.v1.CaStatusResponse
+steersman.v1.Cluster/CheckBackupRepository: steersman.v1.BackupJob -> steersman.v1.BackupJobResult
 steersman.v1.Cluster/CreateJoinToken: steersman.v1.CreateJoinTokenRequest -> steersman.v1.JoinToken
+steersman.v1.Cluster/DeleteBackupSchedule: steersman.v1.BackupScheduleRequest -> steersman.v1.BackupScheduleStatus
 steersman.v1.Cluster/ExportKeys: steersman.v1.ExportKeysRequest -> steersman.v1.ExportKeysResponse
+steersman.v1.Cluster/GetBackupSchedule: steersman.v1.BackupScheduleRequest -> steersman.v1.BackupScheduleStatus
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
 steersman.v1.Cluster/ListPodRanges: steersman.v1.ListPodRangesRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/ListUsers: steersman.v1.ListUsersRequest -> steersman.v1.ListUsersResponse
@@ -202,7 +243,9 @@ steersman.v1.Cluster/RemoveMember: steersman.v1.RemoveMemberRequest -> steersman
 steersman.v1.Cluster/RemovePodRange: steersman.v1.PodRangeRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/RevokeJoinToken: steersman.v1.RevokeJoinTokenRequest -> steersman.v1.RevokeJoinTokenResponse
 steersman.v1.Cluster/RevokeUser: steersman.v1.RevokeUserRequest -> steersman.v1.RevokeUserResponse
+steersman.v1.Cluster/RunBackupSchedule: steersman.v1.BackupScheduleRequest -> steersman.v1.BackupScheduleStatus
 steersman.v1.Cluster/SaveSnapshot: steersman.v1.SaveSnapshotRequest -> stream steersman.v1.SnapshotPart
+steersman.v1.Cluster/SetBackupSchedule: steersman.v1.SetBackupScheduleRequest -> steersman.v1.BackupScheduleStatus
 steersman.v1.Cluster/Status: steersman.v1.ClusterStatusRequest -> steersman.v1.ClusterStatus
 steersman.v1.Cluster/TransferLeader: steersman.v1.TransferLeaderRequest -> steersman.v1.ClusterStatus
 steersman.v1.ClusterStatus.answering_member: 2 string
@@ -582,6 +625,8 @@ steersman.v1.SchemaRequest.type: 1 steersman.v1.Type
 steersman.v1.SchemaResponse.kind: 1 steersman.v1.KindInfo
 steersman.v1.SchemaResponse.root: 2 string
 steersman.v1.SchemaResponse.schemas: 3 bytes
+steersman.v1.SetBackupScheduleRequest.credentials: 2 steersman.v1.BackupCredentials
+steersman.v1.SetBackupScheduleRequest.schedule: 1 steersman.v1.BackupSchedule
 steersman.v1.Simulation/Report: steersman.v1.ReportRequest -> stream steersman.v1.ReportPart
 steersman.v1.Simulation/Simulate: stream steersman.v1.SimulationRequest -> stream steersman.v1.SimulationResponse
 steersman.v1.SimulationRequest.Call.method: 1 string

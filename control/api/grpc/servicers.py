@@ -17,6 +17,7 @@ from google.protobuf.message import Message
 from control import metrics, rpc
 from control.api.audit.calls import CallLog
 from control.api.cluster.authority import AuthorityHandlers
+from control.api.cluster.backup_schedule import BackupScheduleHandlers
 from control.api.cluster.encryption import EncryptionHandlers
 from control.api.cluster.membership import MembershipHandlers
 from control.api.cluster.pod_ranges import PodRangeHandlers
@@ -191,6 +192,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         users: UserHandlers,
         authority: AuthorityHandlers,
         pod_ranges: PodRangeHandlers,
+        backups: BackupScheduleHandlers,
         link: LeaderClient,
         callers: CallerResolver,
         clock: Clock,
@@ -202,6 +204,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         self._users = users
         self._authority = authority
         self._pod_ranges = pod_ranges
+        self._backups = backups
         self._link = link
 
     async def Status(self, request: Any, context: Any) -> Any:  # noqa: N802
@@ -236,6 +239,21 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
 
     async def RemovePodRange(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("RemovePodRange", context, self._pod_ranges.remove, request)
+
+    async def SetBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("SetBackupSchedule", context, self._backups.set, request)
+
+    async def GetBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("GetBackupSchedule", context, self._backups.get, request)
+
+    async def RunBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("RunBackupSchedule", context, self._backups.run, request)
+
+    async def DeleteBackupSchedule(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("DeleteBackupSchedule", context, self._backups.delete, request)
+
+    async def CheckBackupRepository(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._unary("CheckBackupRepository", context, self._backups.check_repository, request)
 
     async def TransferLeader(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("TransferLeader", context, self._cluster.transfer_leader, request)

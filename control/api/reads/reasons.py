@@ -16,6 +16,7 @@ import msgspec
 
 from control.api import audit
 from control.api.authorization import Access, denied
+from control.api.cluster import backup_schedule
 from control.api.context import ApiContext
 from control.api.errors import from_store
 from control.api.reads.agents import AgentLink, OpenStream
@@ -100,9 +101,12 @@ class ReasonReader:
         if request.name or request.since or request.client or request.verb or request.refusal:
             raise bad_request("specify an object: only a namespace and a time apply to the list of all problems")
         view = self._view(caller, await self._history.at(request.at or "0s"), present=not request.at)
+        backups = await backup_schedule.findings(self._context, caller, view.revision, view.now)
         clock = self._context.clock
         deadline = clock.monotonic() + OVERVIEW_TIMEOUT_S
-        return await self.reasoned(overview.answer, view, request.namespace, lambda: clock.monotonic() > deadline)
+        return await self.reasoned(
+            overview.answer, view, request.namespace, lambda: clock.monotonic() > deadline, backups
+        )
 
     def _log_reader(self, caller: Caller) -> ReadLog:
         """Reads logs from a rule's thread, for callers who may read them."""

@@ -54,8 +54,13 @@ class Symptom(NamedTuple):
         return Finding(text=text, object=place, findings=tuple(consequences))
 
 
-def answer(view: View, namespace: str, out_of_time: Callable[[], bool]) -> Answer:
-    """The problems in a namespace, or in all namespaces. Each finding is a cause, with its consequences below it."""
+def answer(
+    view: View, namespace: str, out_of_time: Callable[[], bool], other_problems: Sequence[Finding] = ()
+) -> Answer:
+    """The problems in a namespace, or in all namespaces. Each finding is a cause, with its consequences below it.
+
+    `other_problems` concern the cluster itself, and no object.
+    """
     groups: dict[tuple[str, str], list[Symptom]] = {}
     examined = skipped = 0
     for resource, document in _objects(view, namespace):
@@ -69,11 +74,12 @@ def answer(view: View, namespace: str, out_of_time: Callable[[], bool]) -> Answe
             symptom = Symptom(resource.kind, metadata.get("namespace", ""), metadata["name"], first)
             groups.setdefault(symptom.origin, []).append(symptom)
     ordered = sorted(groups.values(), key=lambda group: (_grade(group), -len(group)))
-    wrong = sum(_grade(group) is Grade.WRONG for group in ordered)
+    findings = (*other_problems, *map(_problem, ordered))
+    wrong = len(other_problems) + sum(_grade(group) is Grade.WRONG for group in ordered)
     scope = f"namespace {namespace}" if namespace else "the cluster"
     sentence = f"Found {several(wrong, 'problem') if wrong else 'no problems'} in {scope}"
-    if len(ordered) > wrong:
-        sentence += f", and {several(len(ordered) - wrong, 'operation')} in progress"
+    if len(findings) > wrong:
+        sentence += f", and {several(len(findings) - wrong, 'operation')} in progress"
     sentence += f". Checked {several(examined, 'object')} and their pods"
     if skipped:
         sentence += f". There was no time for {skipped} more: ask about one namespace at a time"
@@ -82,7 +88,7 @@ def answer(view: View, namespace: str, out_of_time: Callable[[], bool]) -> Answe
         object=ObjectReference(namespace=namespace),
         state="wrong" if wrong else "unknown" if incomplete else "waiting" if ordered else "fine",
         answer=f"{sentence}.",
-        findings=tuple(map(_problem, ordered)),
+        findings=findings,
         looked_at=tuple(view.looked_at),
         hidden=tuple(view.hidden),
         revision=view.revision,

@@ -94,13 +94,34 @@ groups:
             The member has missed a scheduled snapshot. Its log has the reason, which is usually a nearly full disk.
 
       - alert: SteersmanBackupTooOld
-        expr: time() - (max(steersman_backup_last_success_timestamp_seconds) != 0) > 36 * 3600
+        expr: |
+          time() - (max(steersman_backup_last_success_timestamp_seconds) != 0) > 36 * 3600
+          unless max(steersman_backup_schedule_deadline_timestamp_seconds) != 0
         labels: {severity: warning}
         annotations:
           summary: "The last complete backup is {{ $value | humanizeDuration }} old"
           description: >-
             Everything written since then would be lost with the cluster's disks. Run `steer backup create` and read its
             errors. A partial backup does not count.
+
+      - alert: SteersmanScheduledBackupOverdue
+        expr: time() - (max(steersman_backup_schedule_deadline_timestamp_seconds) != 0) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The scheduled backup is overdue by {{ $value | humanizeDuration }}"
+          description: >-
+            No backup has been completed and verified since the scheduled time. `steer backup schedule status` says why.
+
+      - alert: SteersmanScheduledBackupFailing
+        expr: max(steersman_backup_schedule_failing) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled backups are failing
+          description: >-
+            A backup, its verification or pruning failed, or the schedule is suspended after a restore.
+            `steer backup schedule status` shows the error.
 
       - alert: SteersmanNoBackup
         expr: max(steersman_backup_last_success_timestamp_seconds) == 0
@@ -109,7 +130,7 @@ groups:
         annotations:
           summary: The cluster has never been backed up
           description: >-
-            Scheduled snapshots stay on the members' disks and contain no volume data. Run `steer backup create` every day.
+            Scheduled snapshots stay on the members' disks and contain no volume data. Run `steer backup schedule set`.
 
       - alert: SteersmanCertificateExpiring
         expr: |

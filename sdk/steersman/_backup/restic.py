@@ -80,6 +80,7 @@ class Restic:
     password_file: Path | None = None
     flags: Sequence[str] = ()
     warn: Callable[[str], None] = field(default=lambda _message: None)
+    scope: str = ""  # a tag that is added to new snapshots; snapshots without it are not listed, and so never pruned
 
     def __post_init__(self) -> None:
         if shutil.which("restic") is None:
@@ -133,6 +134,7 @@ class Restic:
 
     def snapshots(self, tag: str) -> list[dict[str, Any]]:
         """The restic snapshots with this tag."""
+        tag = f"{tag},{self.scope}" if self.scope else tag
         return json.loads(self.run("snapshots", "--no-lock", "--json", "--tag", tag)) or []
 
     def sizes(self, tag: str) -> dict[str, int]:
@@ -147,7 +149,7 @@ class Restic:
         If this process is killed, restic sees the end of its input and stores a truncated file. `atomic` prevents that:
         the file is buffered in memory, and restic starts when it is complete.
         """
-        tagged = [f"--tag={tag}" for tag in tags]
+        tagged = [f"--tag={tag}" for tag in (*tags, self.scope) if tag]
         arguments = ("backup", "--json", "--quiet", "--stdin", f"--stdin-filename={file}", f"--host={host}", *tagged)
         if atomic:
             with _anonymous_file() as buffer:

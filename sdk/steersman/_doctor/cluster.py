@@ -17,7 +17,8 @@ from steersman import _validity
 from steersman._doctor import certificates, endpoints, health, proxies
 from steersman._doctor.certificates import Certificate
 from steersman._doctor.endpoints import Endpoint
-from steersman._doctor.findings import Finding, Status, error, ok, skipped
+from steersman._doctor.findings import Finding, Status, error, ok, skipped, warning
+from steersman._shared.backups import schedule_problem
 from steersman.client import AsyncClient
 from steersman.clock import Clock
 from steersman.config import ClusterConfig
@@ -26,6 +27,7 @@ from steersman.images._proxies import proxy_for
 from steersman.kubeconfig import server_of
 from steersman.transport import GrpcTransport
 from steersman.types import Node
+from steersman.v1.cluster_pb2 import BackupScheduleRequest
 from steersman.version import VERSION
 
 STATUS_TIMEOUT_S: Final = 3.0  # longer than a leader election
@@ -93,6 +95,7 @@ async def check(
         answers = await asyncio.gather(
             _attempt("members", _members(client)),
             _attempt("nodes", _nodes(client)),
+            _attempt("backups", _backup_schedule(client, clock)),
         )
     return findings + [finding for answer in answers for finding in answer]
 
@@ -152,6 +155,22 @@ async def _attempt(check_name: str, work: Awaitable[list[Finding]]) -> list[Find
 
 async def _members(client: AsyncClient) -> list[Finding]:
     return health.judge_members(await client.members(timeout=LIST_TIMEOUT_S))
+
+
+async def _backup_schedule(client: AsyncClient, clock: Clock) -> list[Finding]:
+    try:
+        status = await client.transport.unary(
+            "Cluster", "GetBackupSchedule", BackupScheduleRequest(), timeout=LIST_TIMEOUT_S
+        )
+    except ApiError as refusal:
+        if refusal.reason in ("NotFound", "MethodNotAllowed"):  # no schedule, or an older member
+            return []
+        raise
+    if problem := schedule_problem(status, clock.now()):
+        return [warning("backups", problem.message, problem.fix)]
+    if not status.last_success:
+        return [skipped("backups", "the first scheduled backup has not finished yet")]
+    return [ok("backups", f"the last scheduled backup was verified at {status.last_success}")]
 
 
 async def _nodes(client: AsyncClient) -> list[Finding]:

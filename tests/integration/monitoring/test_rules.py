@@ -115,6 +115,17 @@ CASES: dict[str, Case] = {
         {"steersman_backup_last_success_timestamp_seconds": f"{-DAY}x99"},
         0,
     ),
+    "SteersmanScheduledBackupOverdue": Case(
+        {"steersman_backup_schedule_deadline_timestamp_seconds": f"{-DAY}x99"},
+        {  # a weekly schedule
+            "steersman_backup_schedule_deadline_timestamp_seconds": f"{DAY}x99",
+            "steersman_backup_last_success_timestamp_seconds": f"{-6 * DAY}x99",
+        },
+        15,
+    ),
+    "SteersmanScheduledBackupFailing": Case(
+        {"steersman_backup_schedule_failing": "1x99"}, {"steersman_backup_schedule_failing": "1x5 0x94"}, 15
+    ),
     "SteersmanNoBackup": Case(
         {"steersman_backup_last_success_timestamp_seconds": "0x99"},
         {"steersman_backup_last_success_timestamp_seconds": "1x99"},

@@ -22,6 +22,7 @@ from steersman._backup.create import Creator
 from steersman._backup.restic import BackupError, Restic
 from steersman._backup.selection import label
 from steersman._volumes.recovery import VolumeError
+from steersman.cli.admin.backupschedule import schedule
 from steersman.cli.common.durations import DURATION
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
 from steersman.cli.common.progress import TransferProgress, on_interrupt, transfer_progress
@@ -120,6 +121,9 @@ def backup() -> None:
     Examples:
       steer backup create --repo /mnt/backups --password-file ~/backup-password
     """
+
+
+backup.add_command(schedule)
 
 
 @backup.command()

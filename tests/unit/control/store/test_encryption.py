@@ -64,6 +64,7 @@ def test_a_missing_key_is_named_with_the_remedy() -> None:
 def test_only_the_named_resources_are_encrypted() -> None:
     assert prefixes_of(("secrets", "jointokens", "widgets.example.com")) == (
         "/core/secrets/",
+        "/cluster/secrets/",
         "/bootstrap/tokens/",
         "/example.com/widgets/",
     )

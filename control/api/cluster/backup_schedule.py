@@ -1,0 +1,127 @@
+"""The calls for the backup schedule, their permissions, and the schedule's metrics.
+
+The schedule is not an API object, so no permission on objects can read or change it. Whoever chooses the repository
+and its password receives the cluster's keys, so every change needs the permission to export them.
+
+The scheduler (`control.member.backupschedule`) is imported only when there is a schedule.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Awaitable, Callable
+from contextlib import aclosing
+from functools import cache
+from typing import Final, Protocol
+
+from prometheus_client import CollectorRegistry, Gauge
+
+from control.api.authorization import Access, require
+from control.api.context import ApiContext
+from control.api.errors import from_store
+from control.identity import Caller
+from control.store.interface import Store, StoreError
+from steersman._shared.backups import schedule_failure, schedule_problem
+from steersman.answers import Finding
+from steersman.clock import parse_time
+from steersman.errors import ApiError
+from steersman.v1 import cluster_pb2 as pb
+
+Status = pb.BackupScheduleStatus
+
+KEY: Final = "/cluster/backup-schedule"
+READ: Final = Access("get", "cluster", "backupschedules")
+CHANGE: Final = Access("export", "cluster", "keys")
+
+
+class Scheduler(Protocol):
+    """Changes and runs the schedule. `step` describes what the running backup does."""
+
+    step: str
+
+    async def set(self, request: pb.SetBackupScheduleRequest, user: str) -> Status: ...
+    async def run_now(self, user: str) -> Status: ...
+    async def delete(self, user: str) -> Status: ...
+    async def check_repository(self, job: pb.BackupJob) -> pb.BackupJobResult: ...
+    async def advance(self) -> None: ...
+
+
+def stored(store: Store) -> tuple[Status, int]:
+    """The schedule's status and its revision. Raises ApiError if there is no schedule."""
+    if (record := store.peek(KEY)) is None:
+        raise ApiError("NotFound", "the cluster has no backup schedule: create one with `steer backup schedule set`")
+    return Status.FromString(record.value), record.mod_revision
+
+
+async def changed(store: Store, revision: int) -> None:
+    """Wait until the schedule's revision is not this one. Without a schedule, the revision is 0."""
+    async with aclosing(store.watch(KEY, store.revision)) as watch:
+        while (record.mod_revision if (record := store.peek(KEY)) else 0) == revision:
+            await anext(watch)
+
+
+async def findings(context: ApiContext, caller: Caller, revision: int, now: dt.datetime) -> list[Finding]:
+    """The schedule's problem for `steer why`, if it has one and the caller may know. Raises ApiError."""
+    try:
+        record = await context.store.get(KEY, revision)
+    except StoreError as error:
+        raise from_store(error) from None
+    if record is None or context.authorizer.refusal(caller, READ) is not None:
+        return []
+    problem = schedule_problem(Status.FromString(record.value), now)
+    return [Finding(text=f"Backups: {problem.message}; {problem.fix}.")] if problem else []
+
+
+class BackupScheduleHandlers:
+    """The `Cluster` calls for the schedule, as `(request, caller) -> response`."""
+
+    def __init__(self, context: ApiContext, load: Callable[[], Scheduler], registry: CollectorRegistry) -> None:
+        self._context = context
+        self._scheduler = cache(load)
+        store = context.store
+        Gauge(
+            "steersman_backup_schedule_deadline_timestamp_seconds",
+            "When the next scheduled backup counts as overdue; 0 if there is no schedule.",
+            registry=registry,
+        ).set_function(lambda: parse_time(stored(store)[0].overdue_at).timestamp() if store.peek(KEY) else 0)
+        Gauge(
+            "steersman_backup_schedule_failing",
+            "1 if the last scheduled backup failed, pruning keeps failing, or the schedule is suspended.",
+            registry=registry,
+        ).set_function(lambda: bool(store.peek(KEY) and schedule_failure(stored(store)[0])))
+
+    async def lead(self) -> None:
+        """Run the schedule whenever there is one, until cancelled."""
+        while True:
+            await changed(self._context.store, 0)
+            await self._scheduler().advance()
+
+    async def get(self, _request: pb.BackupScheduleRequest, caller: Caller) -> Status:
+        async def read() -> Status:
+            status, _ = stored(self._context.store)
+            status.step = self._scheduler().step if status.running_on else ""
+            return status
+
+        return await self._serve(caller, READ, read)
+
+    async def set(self, request: pb.SetBackupScheduleRequest, caller: Caller) -> Status:
+        return await self._serve(caller, CHANGE, lambda: self._scheduler().set(request, caller.user))
+
+    async def run(self, _request: pb.BackupScheduleRequest, caller: Caller) -> Status:
+        return await self._serve(caller, CHANGE, lambda: self._scheduler().run_now(caller.user))
+
+    async def delete(self, _request: pb.BackupScheduleRequest, caller: Caller) -> Status:
+        return await self._serve(caller, CHANGE, lambda: self._scheduler().delete(caller.user))
+
+    async def check_repository(self, request: pb.BackupJob, caller: Caller) -> pb.BackupJobResult:
+        if not caller.is_member or caller.via or caller.behind:
+            raise ApiError("Forbidden", f'User "{caller.user}" cannot check a backup repository: only members can')
+        return await self._scheduler().check_repository(request)
+
+    async def _serve(self, caller: Caller, access: Access, work: Callable[[], Awaitable[Status]]) -> Status:
+        require(self._context.authorizer, caller, access)
+        try:
+            await self._context.barrier.wait()
+            return await work()
+        except StoreError as error:
+            raise from_store(error) from None

@@ -1,0 +1,113 @@
+"""Runs `job.py` as a child process, so that a backup uses neither the member's memory nor its event loop.
+
+The child reads one `Request` from its standard input, and writes a line for each `Report`. It stops when its input
+closes, so it also stops when the member is killed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import tempfile
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final, Literal
+
+import msgspec
+
+import steersman_servers
+from control.config import MemberConfig
+from steersman.v1 import cluster_pb2 as pb
+
+Action = Literal["init", "check", "backup"]
+
+STOP_S: Final = 45.0  # for post hooks, and for restic to remove its lock
+LINE_LIMIT: Final = 1 << 20
+
+
+class Request(msgspec.Struct, frozen=True):
+    """The child's input. `job` is a serialized BackupJob, and `directory` is for its temporary files."""
+
+    action: Action
+    job: bytes
+    directory: str
+    pki_dir: str
+    data_dir: str
+    grpc_addresses: tuple[str, ...]  # this member first; post hooks need the others if it is killed
+    rest_address: str
+
+
+class Report(msgspec.Struct, frozen=True):
+    """The child's current step or, at the end, a serialized BackupJobResult."""
+
+    step: str = ""
+    result: bytes | None = None
+
+
+class JobRunner:
+    """Runs the jobs of one member."""
+
+    def __init__(self, config: MemberConfig, grpc_addresses: Callable[[], list[str]]) -> None:
+        self._grpc_addresses = grpc_addresses
+        self._config = config
+        self._stopping: set[asyncio.Task[None]] = set()
+
+    async def run(
+        self, action: Action, job: pb.BackupJob, timeout_s: float, on_step: Callable[[str], None] = lambda _step: None
+    ) -> pb.BackupJobResult:
+        """Run a job. Failures are in the result. Cancelling returns at once, and the child stops in the background."""
+        config, step, pipe = self._config, "starting", asyncio.subprocess.PIPE
+        if action == "backup" and self._stopping:
+            await asyncio.wait(self._stopping)
+        try:
+            directory = tempfile.TemporaryDirectory(prefix="steersman-backup-", ignore_cleanup_errors=True)
+            child = await asyncio.create_subprocess_exec(
+                *steersman_servers.command("backup-job"),
+                stdin=pipe,
+                stdout=pipe,
+                limit=LINE_LIMIT,
+                start_new_session=True,
+            )
+        except OSError as error:
+            return pb.BackupJobResult(error=f"cannot start the backup process: {error}")
+        assert child.stdin is not None
+        assert child.stdout is not None
+        request = Request(
+            action,
+            job.SerializeToString(),
+            directory.name,
+            str(config.pki_dir),
+            str(config.data_dir),
+            tuple(dict.fromkeys((config.advertised_grpc, *self._grpc_addresses()))),
+            config.advertised_rest,
+        )
+        try:
+            child.stdin.write(msgspec.json.encode(request) + b"\n")
+            async with asyncio.timeout(timeout_s):
+                async for line in child.stdout:
+                    report = msgspec.json.decode(line, type=Report)
+                    if report.result is not None:
+                        await child.wait()
+                        return pb.BackupJobResult.FromString(report.result)
+                    on_step(step := report.step)
+                code = await child.wait()
+            ending = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
+            return pb.BackupJobResult(error=f"the backup process {ending} while {step}: see the member's log")
+        except TimeoutError:
+            return pb.BackupJobResult(error=f"timed out after {timeout_s:.0f}s while {step}")
+        finally:
+            child.stdin.close()
+            task = asyncio.create_task(_clean_up(child, directory))
+            self._stopping.add(task)
+            task.add_done_callback(self._stopping.discard)
+
+
+async def _clean_up(child: asyncio.subprocess.Process, directory: tempfile.TemporaryDirectory[str]) -> None:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(STOP_S):
+            await child.wait()
+    if child.returncode != 0:
+        with suppress(ProcessLookupError):
+            os.killpg(child.pid, signal.SIGKILL)  # also the restic and ssh of a child that was killed
+    await asyncio.to_thread(directory.cleanup)

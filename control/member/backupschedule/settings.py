@@ -1,0 +1,84 @@
+"""Validates a schedule before anything is run.
+
+A schedule is data, never a command: it has no flags or environment variables for restic, and no backend that starts a
+program of the user's choice.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import os
+import re
+from pathlib import Path
+from typing import Final
+
+from control import cron
+from steersman.v1 import cluster_pb2 as pb
+
+_ACCOUNT: Final = r"(?P<user>\w[\w.-]*)@(?P<host>\w[\w.-]*)"
+SFTP_FORMS: Final = (rf"sftp://{_ACCOUNT}(:(?P<port>\d+))?/.+", rf"sftp:{_ACCOUNT}:.+")
+S3_FORM: Final = r"s3:(https?://)?[\w.:\[\]-]+/[^/@][^@]*"
+TEMPORARY: Final = ("/tmp", "/var/tmp", "/dev", "/run")  # noqa: S108 - they are refused, not used
+MIN_INTERVAL_S: Final = 60
+MAX_TIMEOUT_S: Final = 7 * 86400
+MAX_BYTES: Final = 256 << 10
+WRITABLE_DIRECTORY: Final = (
+    "On each control host, create a directory for the user steersman, add it to ReadWritePaths= with `systemctl edit "
+    "steersman-control`, and restart the member. In a lab, use /var/backups/steersman-lab/NAME"
+)
+
+
+def sftp_server(repository: str) -> tuple[str, str] | None:
+    """USER@HOST and the port, if this is a valid SFTP repository."""
+    for form in SFTP_FORMS:
+        if match := re.fullmatch(form, repository, re.ASCII):
+            return f"{match['user']}@{match['host']}", match.groupdict().get("port") or "22"
+    return None
+
+
+def validate(request: pb.SetBackupScheduleRequest, now: dt.datetime) -> None:
+    """Raises a ValueError that says what to change."""
+    schedule = request.schedule
+    try:
+        times = cron.parse(schedule.cron)
+        first = times.after(now)
+    except (ValueError, OverflowError) as error:
+        raise ValueError(f"invalid schedule: {error}") from None
+    if first is None:
+        raise ValueError(f"the schedule {schedule.cron!r} matches no date")
+    if 0 < times.every < MIN_INTERVAL_S:
+        raise ValueError("backups must be at least a minute apart")
+    if problem := cron.zone_problem(schedule.time_zone):
+        raise ValueError(f"{problem}: give --time-zone a name such as Europe/Berlin")
+    if not schedule.keep:
+        raise ValueError("--keep must be at least 1")
+    if not 0 < schedule.timeout_seconds <= MAX_TIMEOUT_S:
+        raise ValueError(f"--max-duration must be between 1s and {MAX_TIMEOUT_S // 3600}h")
+    if not schedule.cluster_name:
+        raise ValueError("the schedule needs the cluster's name")
+    if request.ByteSize() > MAX_BYTES:
+        raise ValueError(f"the credentials are larger than {MAX_BYTES >> 10} KiB: check the files that you named")
+    _validate_repository(schedule.repository, request.credentials)
+
+
+def _validate_repository(repository: str, credentials: pb.BackupCredentials) -> None:
+    if not credentials.password:
+        raise ValueError(
+            "backups are encrypted: give the password with --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD. "
+            "Keep a copy of it outside the cluster, because no backup can be read without it"
+        )
+    if sftp_server(repository):
+        if not (credentials.ssh_key and credentials.ssh_known_hosts):
+            raise ValueError("an SFTP repository needs --ssh-key and --ssh-known-hosts")
+    elif re.fullmatch(S3_FORM, repository):
+        if not (credentials.s3_access_key_id and credentials.s3_secret_access_key):
+            raise ValueError("an S3 repository needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+    elif repository.startswith("/"):
+        path = Path("/", os.path.normpath(repository).lstrip("/"))
+        if any(map(path.is_relative_to, TEMPORARY)):
+            raise ValueError(f"{repository} is temporary, and is emptied when a member restarts. {WRITABLE_DIRECTORY}")
+    else:
+        raise ValueError(
+            "--repo must be s3:https://HOST/BUCKET, sftp:USER@HOST:/PATH, sftp://USER@HOST:PORT//PATH, or an absolute "
+            "path on the control hosts. For other storage, run `steer backup create` from cron"
+        )

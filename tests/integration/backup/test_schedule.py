@@ -1,0 +1,176 @@
+"""A real member runs a backup schedule with restic. Volumes, several members, S3 and SFTP: tests/e2e/backupschedule.py."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from control.member.backupschedule import settings
+from control.member.member import Member
+from control.store import recovery
+from steersman._backup import catalog
+from steersman._backup.restic import Restic
+from steersman._doctor.cluster import _backup_schedule as doctor
+from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
+from steersman.config import ClusterConfig
+from steersman.errors import ApiError
+from steersman.transport import GrpcTransport
+from steersman.v1 import cluster_pb2 as pb
+from tests.integration.served import CLOCK, Cluster
+from tests.patience import PATIENCE_S
+from tests.restic import create_repository
+
+PASSWORD = "correct horse"
+
+
+class Scheduled:
+    """A cluster of one member, and a repository."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.repository = cluster.folder / "repository"
+        create_repository(self.repository, PASSWORD)
+
+    def client(self, user: str = "admin") -> AsyncClient:
+        folder, address = self.cluster.folder, self.cluster.members[0].config.advertised_grpc
+        config = ClusterConfig("c", (address,), folder / "ca/ca.crt", folder / f"{user}.crt", folder / f"{user}.key")
+        return AsyncClient(GrpcTransport.from_config(config))
+
+    async def call(self, verb: str, user: str = "admin", request=None) -> pb.BackupScheduleStatus:
+        async with self.client(user) as client:
+            request = request or pb.BackupScheduleRequest()
+            return await client.transport.unary("Cluster", f"{verb}BackupSchedule", request, timeout=PATIENCE_S)
+
+    async def set(self, user: str = "admin", password: str = PASSWORD, timeout_s: int = 3600) -> None:
+        schedule = pb.BackupSchedule(
+            cron="@every 24h",
+            time_zone="UTC",
+            repository=str(self.repository),
+            keep=1,
+            cluster_name="c",
+            timeout_seconds=timeout_s,
+        )
+        await self.call("Set", user, pb.SetBackupScheduleRequest(schedule=schedule, credentials={"password": password}))
+
+    async def until(self, condition) -> pb.BackupScheduleStatus:
+        async with asyncio.timeout(PATIENCE_S):
+            while not condition(status := await self.call("Get")):
+                await asyncio.sleep(0.3)
+        return status
+
+    async def assert_reported(self, text: str) -> None:
+        async with self.client() as client:
+            answer = await client.problems()
+            assert answer.state == "wrong"
+            assert text in answer.findings[0].text
+            assert [text in finding.message and finding.is_problem for finding in await doctor(client, CLOCK)] == [True]
+        async with self.client("alice") as client:
+            assert text not in str(await client.problems())
+        assert self.cluster.members[0].registry.get_sample_value("steersman_backup_schedule_failing") == 1
+
+    async def restart_as(self, how: str) -> None:
+        """Restart the member as a new cluster with the ID `how`, which is "recovered" or "restored"."""
+        config = self.cluster.members[0].config
+        await self.cluster.stop()
+        log = recovery.inspect(config.data_dir)
+        if how == "recovered":
+            recovery.recover(log, config.name, config.raft_listen, how)
+        else:
+            (config.data_dir / "raft").rename(config.data_dir / "before")
+            members = dict(config.initial_cluster)
+            recovery.restore(config.data_dir, members, how, log.membership.cluster_id, log.state.snapshot())
+        self.cluster.members = [Member(config, CLOCK, SystemEntropy())]
+        await self.cluster.start()
+
+
+@pytest.fixture
+async def scheduled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Scheduled]:
+    monkeypatch.setattr(settings, "TEMPORARY", ())
+    monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
+    async with Cluster(tmp_path, 1) as cluster:
+        yield Scheduled(cluster)
+
+
+async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_original(scheduled: Scheduled) -> None:
+    def backups() -> list[str]:
+        restic = Restic(str(scheduled.repository), flags=["--no-cache"])
+        return [backup.id for backup in catalog.summaries(restic.snapshots(catalog.TAG))]
+
+    await scheduled.set()
+    first = await scheduled.until(lambda status: status.runs == 1)
+    assert backups() == [first.last_backup], first
+    files = [path for path in scheduled.cluster.members[0].config.data_dir.rglob("*") if path.is_file()]
+    assert not any(PASSWORD.encode() in path.read_bytes() for path in files)
+
+    await scheduled.restart_as("recovered")
+    await scheduled.until(lambda status: status.cluster_id == "recovered")
+    await scheduled.call("Run")
+    second = await scheduled.until(lambda status: status.runs == 2)
+    assert backups() == [second.last_backup] != [first.last_backup]
+
+    await scheduled.restart_as("restored")
+    await scheduled.until(lambda status: status.suspended)
+    await scheduled.assert_reported("suspended")
+    with pytest.raises(ApiError, match="suspended"):
+        await scheduled.call("Run")
+    await scheduled.set()
+    copy = await scheduled.until(lambda status: status.runs == 3)
+    assert backups() == [second.last_backup, copy.last_backup]
+
+    scheduled.repository.rename(scheduled.repository.with_name("unmounted"))
+    await scheduled.call("Run")
+    await scheduled.until(lambda status: status.failures)
+    await scheduled.assert_reported("the repository is missing")
+    assert not scheduled.repository.exists()
+
+
+async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled, tmp_path: Path, monkeypatch) -> None:
+    (tmp_path / "restic").write_text(
+        f'#!/bin/sh\n[ "$1" = backup ] && exec sleep 3600\nPATH="{os.environ["PATH"]}" exec restic "$@"\n'
+    )
+    (tmp_path / "restic").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    await scheduled.set(timeout_s=3)
+    await scheduled.until(lambda status: status.failures)
+    await scheduled.assert_reported("timed out after 3s")
+    await scheduled.call("Delete")
+    await asyncio.gather(*scheduled.cluster.members[0]._backup_schedule._scheduler()._jobs._stopping)
+    assert not scheduled.cluster.members[0].store.present("/cluster/secrets/").kvs
+
+
+async def test_only_an_administrator_with_the_right_password_sets_a_schedule(scheduled: Scheduled) -> None:
+    rest, rbac = scheduled.cluster.rest(), "/apis/rbac.authorization.k8s.io/v1"
+    rule = {"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "create", "update", "patch", "delete"]}
+    await rest.made(f"{rbac}/clusterroles", {"metadata": {"name": "writer"}, "rules": [rule]})
+    binding = {"roleRef": {"kind": "ClusterRole", "name": "writer"}, "subjects": [{"kind": "User", "name": "alice"}]}
+    await rest.made(f"{rbac}/clusterrolebindings", {"metadata": {"name": "writer"}, **binding})
+    for call in (scheduled.set("alice"), scheduled.call("Run", "alice"), scheduled.call("Delete", "alice")):
+        with pytest.raises(ApiError, match="cannot export"):
+            await call
+    with pytest.raises(ApiError, match="control-1 cannot make backups: wrong password"):
+        await scheduled.set(password="wrong")
+    async with scheduled.client() as client:
+        with pytest.raises(ApiError, match="only members"):
+            await client.transport.unary("Cluster", "CheckBackupRepository", pb.BackupJob())
+        assert await doctor(client, CLOCK) == []
+
+
+def test_a_member_without_a_schedule_imports_no_backup_code(tmp_path: Path) -> None:
+    program = f"""
+import asyncio, pathlib, sys
+from tests.integration.served import Cluster
+async def main():
+    async with Cluster(pathlib.Path({str(tmp_path)!r}), 1) as cluster:
+        await cluster.rest().get("/metrics")
+        await cluster.members[0].client.problems()
+asyncio.run(main())
+print([name for name in sys.modules if "backupschedule" in name or "restic" in name])
+"""
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, cwd=Path(__file__).parents[3]) == "[]\n"
