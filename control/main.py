@@ -466,6 +466,7 @@ async def _run(config: MemberConfig) -> int:
     from control.member.joining import join  # noqa: PLC0415
     from control.member.member import Member  # noqa: PLC0415
     from control.raft.interface import RaftError  # noqa: PLC0415
+    from control.store.recovery import finish_replacement  # noqa: PLC0415
 
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -473,6 +474,7 @@ async def _run(config: MemberConfig) -> int:
         loop.add_signal_handler(number, stop.set)
     member: Member | None = None
     try:
+        finish_replacement(config.data_dir)
         joining = asyncio.ensure_future(join(config, SystemClock()))
         stopping = asyncio.ensure_future(stop.wait())
         await asyncio.wait((joining, stopping), return_when=asyncio.FIRST_COMPLETED)

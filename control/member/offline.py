@@ -110,7 +110,8 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
     """Recover a cluster that has permanently lost quorum.
 
     Use this command only if the lost members will never return. It reports which writes can be recovered. With --apply,
-    it creates a new cluster with one member from the most advanced log, and keeps a copy of the old log.
+    it creates a new cluster with one member from the most advanced log, and keeps a copy of the old log. It does not
+    ask the other members. On an installed control host, use `steer cluster recover --apply`, which does.
 
     \b
     Examples:
@@ -120,7 +121,9 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
       steer-control recover --data-dir data-1 --name control-1 --raft-address 10.0.0.11:7444 --apply
     """
     try:
-        found = [recovery.inspect(data_dir) for data_dir in data_dirs]
+        for data_dir in data_dirs if apply else ():
+            recovery.finish_replacement(data_dir)
+        found = [recovery.inspect(data_dir) for data_dir in {path.resolve(): path for path in data_dirs}.values()]
         chosen = recovery.most_advanced(found)
         for one in found:
             mark = "→" if one is chosen else " "

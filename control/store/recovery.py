@@ -23,7 +23,9 @@ from __future__ import annotations
 import datetime as dt
 import errno
 import fcntl
+import itertools
 import os
+import shutil
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -43,6 +45,7 @@ from control.store.mvcc import Mvcc
 from control.store.rebase import rebase
 from steersman._shared.files import sync_directory
 
+LOG, NEW_LOG, REPLACED_LOG, KEPT_LOG = "raft", "raft.new", "raft.replaced", "raft.before-"  # in a data directory
 MAX_LISTED_WRITES: Final = 20  # uncommitted writes that are listed one by one
 
 
@@ -154,7 +157,7 @@ def inspect(data_dir: Path) -> InspectedLog:
     Raises:
         RecoveryError: there is none, it is damaged, or the member runs.
     """
-    folder = data_dir / "raft"
+    folder = data_dir / LOG
     if not any(folder.glob("snapshot-*")):
         raise RecoveryError(f"{folder} contains no Raft log")
     files = ReadOnlyFiles(folder)
@@ -265,32 +268,61 @@ def new_cluster_id(token: str, members: Iterable[tuple[str, str]], content: str)
 
 
 def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path | None:
-    """Make the folder of a member that begins a new cluster at `meta`; returns where the old log was put, if there was
-    one.
+    """Give a member the log of a new cluster that begins at `meta`. Returns where its old log is kept, if it had one.
 
-    The new log takes the old one's place only when it is whole and durable.
+    The old log is renamed only when the new one is complete and durable. From then on, `finish_replacement` can
+    complete an interrupted run.
 
     Raises:
-        OSError: the disk refuses, or a member runs there; the old log is untouched then.
+        OSError: the disk fails, or a member is running there.
     """
-    log, fresh = data_dir / "raft", data_dir / "raft.new"
-    aside: Path | None = None
+    finish_replacement(data_dir)
+    log, fresh = data_dir / LOG, data_dir / NEW_LOG
     with ExitStack() as stack:
-        if log.exists():
-            stack.callback(OsFiles(log).lock().close)
+        if (log / "LOCK").exists():
+            stack.callback(ReadOnlyFiles(log).lock().close)
+        if fresh.exists():  # of an attempt that was interrupted
+            shutil.rmtree(fresh)
         files = OsFiles(fresh)
-        for left in files.names():  # of an attempt that was interrupted
-            files.remove(left)
         mark_format(files)
         SnapshotStore(files).write(meta, chunks)
-        if log.exists():
-            number = 1 + len(list(data_dir.glob("raft.before-*")))
-            aside = data_dir / f"raft.before-{number}"
-            log.rename(aside)
-        fresh.rename(log)
-        OsFiles(log).sync_folder()
+        if os.geteuid() == 0:
+            owner = data_dir.stat()
+            for path in (*fresh.iterdir(), fresh):
+                os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
         sync_directory(data_dir)
-    return aside
+        if log.exists():
+            _rename(log, REPLACED_LOG)
+        else:
+            _rename(fresh, LOG)
+        return finish_replacement(data_dir)
+
+
+def finish_replacement(data_dir: Path) -> Path | None:
+    """Complete the renames of `begin`, if it has started them. Returns where the old log is kept. Raises OSError."""
+    if not (data_dir / REPLACED_LOG).exists():
+        return None
+    if not (data_dir / LOG).exists():
+        _rename(data_dir / NEW_LOG, LOG)
+    return set_aside(data_dir, REPLACED_LOG)
+
+
+def set_aside(data_dir: Path, name: str = LOG) -> Path | None:
+    """Keep a stopped member's log under a new name, which is returned. Raises OSError."""
+    if not (data_dir / name).exists():
+        return None
+    names = (f"{KEPT_LOG}{number}" for number in itertools.count(len(kept_logs(data_dir)) + 1))
+    return _rename(data_dir / name, next(kept for kept in names if not (data_dir / kept).exists()))
+
+
+def kept_logs(data_dir: Path) -> list[Path]:
+    return sorted(data_dir.glob(f"{KEPT_LOG}*"))
+
+
+def _rename(path: Path, name: str) -> Path:
+    renamed = path.rename(path.with_name(name))
+    sync_directory(path.parent)
+    return renamed
 
 
 def recover(chosen: InspectedLog, name: str, address: str, cluster_id: str) -> Path | None:
@@ -307,9 +339,10 @@ def restore(data_dir: Path, members: dict[str, str], cluster_id: str, origin: st
         RecoveryError: the folder holds a log already.
         SnapshotDamagedError, OSError.
     """
-    if (data_dir / "raft").exists():
+    finish_replacement(data_dir)
+    if (data_dir / LOG).exists():
         raise RecoveryError(
-            f"{data_dir} already contains a Raft log: move {data_dir / 'raft'} aside. Leave the rest of the directory, "
+            f"{data_dir} already contains a Raft log: move {data_dir / LOG} aside. Leave the rest of the directory, "
             "which has the cluster's images and the scheduled snapshots"
         )
     membership = Membership(frozenset(members), frozenset(), dict(sorted(members.items())), cluster_id)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
+
 import pytest
 
 from control.raft.core import Batch
@@ -103,3 +106,44 @@ def test_an_interrupted_recovery_leaves_the_old_log_and_can_be_repeated(log):
 def test_a_folder_without_a_log_is_refused(tmp_path):
     with pytest.raises(recovery.RecoveryError, match="contains no Raft log"):
         recovery.inspect(tmp_path)
+
+
+@pytest.mark.parametrize("renames", [0, 1, 2])
+def test_a_recovery_that_ends_between_two_renames_loses_neither_log(log, monkeypatch, renames):
+    folder, real_rename, allowed = log("a", [1, 1], commit=1), Path.rename, iter(range(renames))
+
+    def rename(path, target):
+        if path.is_dir() and next(allowed, None) is None:
+            raise KeyboardInterrupt
+        return real_rename(path, target)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "rename", rename)
+        with pytest.raises(KeyboardInterrupt):
+            recovery.recover(recovery.inspect(folder), "a", "a:1", "new")
+    recovery.finish_replacement(folder)
+    assert recovery.inspect(folder).membership.cluster_id == ("new" if renames else "old")
+    assert len(recovery.kept_logs(folder)) == min(renames, 1)
+
+
+def test_a_recovery_works_after_an_earlier_kept_log_was_deleted(log):
+    folder = log("a", [1], commit=1)
+    (folder / "raft.before-2" / "data").mkdir(parents=True)
+    assert recovery.recover(recovery.inspect(folder), "a", "a:1", "new") == folder / "raft.before-3"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can write another user's files")
+def test_a_log_that_root_recovers_belongs_to_the_members_user(log):
+    folder = log("a", [1], commit=1)
+    os.chown(folder, 1234, 1234)
+    recovery.recover(recovery.inspect(folder), "a", "a:1", "new")
+    assert {path.stat().st_uid for path in (folder / "raft", *(folder / "raft").iterdir())} == {1234}
+
+
+def test_a_log_that_is_named_twice_counts_once(log):
+    from click.testing import CliRunner
+
+    from control.member.offline import recover
+
+    folder = str(log("a", [1], commit=1))
+    assert "May be lost" in CliRunner().invoke(recover, ["--data-dir", folder, "--data-dir", f"{folder}/."]).output
