@@ -43,6 +43,8 @@ ENTRIES: Final = {
     "join_cluster": "installer.cli:join",
     "upgrade_cluster": "installer.cli:upgrade",
     "uninstall_cluster": "installer.cli:uninstall",
+    "restore_cluster": "installer.recovery_cli:restore",
+    "recover_cluster": "installer.recovery_cli:recover",
     "installer_step": "installer.steps:main",
     "pack_release": "installer.packing:main",
     "create_cluster": "lab.lifecycle.commands:create",

@@ -6,6 +6,7 @@ The systemd units are the only record of a host's configuration: later runs read
     cli.py        `steer cluster init`, `join`, `upgrade` and `uninstall`
     steps.py      the same steps as JSON requests, for Ansible
     setup.py, upgrade.py, uninstall.py    the order of the steps for each command
+    recovery_cli.py, quorum.py, restore.py, peers.py    `steer cluster recover --apply` and `restore`
     preflight.py, hostfacts.py            the checks before any change
     system.py, firewall.py                packages, kernel settings, clock and ports
     member.py, agent.py, units.py         the two servers

@@ -114,15 +114,16 @@ def init(output: str, **given: Any) -> None:
         from installer import setup
 
         result = setup.init(host, setup_options(given))
+    print_result(host, result, output, join_instructions(result))
+
+
+def join_instructions(result: dict[str, Any]) -> str:
     node, control = result["join"], result["joinControl"]
-    print_result(
-        host,
-        result,
-        output,
+    return (
         f"The cluster {result['cluster']} is running at {result['server']}. Try `steer get nodes`.\n\n"
         f"To add a node, install Steersman on it, and run this there before {node['expires']}:\n  {node['command']}\n\n"
         f"To add a control host, run this there before {control['expires']}. Whoever has this token controls the "
-        f"cluster:\n  {control['command']}\n\n`steer token create` prints new commands.",
+        f"cluster:\n  {control['command']}\n\n`steer token create` prints new commands."
     )
 
 
@@ -286,17 +287,17 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
             return
         effect = steps.effect_on_cluster(host, force=force)
         question = f"Remove Steersman and its containers from this machine{steps.CONSEQUENCES[effect]}?"
-        if not yes and not _confirm(question, "--yes"):
+        if not yes and not confirm(question, "--yes"):
             raise click.ClickException("nothing was changed")
         if volumes and delete_volumes is None:
             question = f"Delete the data of the volumes in {host.layout.volumes} ({', '.join(volumes)})?"
-            delete_volumes = _confirm(question, "--delete-volumes or --keep-volumes")
+            delete_volumes = confirm(question, "--delete-volumes or --keep-volumes")
         result = steps.uninstall(host, effect, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout)
     kept = f" The volumes' data remains in {host.layout.volumes}." if result["keptVolumes"] else ""
     print_result(host, result, output, f"Steersman was removed from this machine.{kept}")
 
 
-def _confirm(question: str, flags: str) -> bool:
+def confirm(question: str, flags: str) -> bool:
     if not sys.stdin.isatty():
         raise click.ClickException(f"{question} There is no terminal to ask in, so nothing was changed: pass {flags}")
     return click.confirm(question, err=True)

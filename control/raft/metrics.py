@@ -69,6 +69,12 @@ class RaftMetrics:
         self.snapshot_seconds = Gauge(
             "steersman_raft_snapshot_seconds", "Time taken to write a snapshot", registry=registry
         )
+        self.foreign_messages = Counter(
+            "steersman_raft_foreign_messages",
+            "Messages refused because their sender has this cluster's keys, but another cluster ID",
+            ["peer"],
+            registry=registry,
+        )
         self.dropped_messages = Counter(
             "steersman_raft_dropped_messages",
             "Messages dropped because the peer was unreachable or slow",

@@ -51,6 +51,7 @@ class NetworkTransport:
         self._problems: dict[str, str] = {}
         self._peers: dict[str, Peer] = {}
         self._members: set[str] = set()
+        self._foreign: set[str] = set()
         self._listener: Listener | None = None
         self._server: grpc.aio.Server | None = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -58,7 +59,7 @@ class NetworkTransport:
 
     async def start(self, receiver: Receiver) -> None:
         self.receiver = receiver
-        servicer = Servicer(self.config.name, receiver, self._heard)
+        servicer = Servicer(self.config.name, receiver, self._heard, self._report_foreign)
         socket = f"steersman-raft-{self.config.listen}"  # abstract: it is this network namespace's, as the port is
         self._server = grpc.aio.server(options=SERVER_OPTIONS)
         rpc.add_RaftTransportServicer_to_server(servicer, self._server)
@@ -130,6 +131,16 @@ class NetworkTransport:
         peer = self._peers.get(name)
         if peer is not None:
             peer.hurry()
+
+    def _report_foreign(self, name: str) -> None:
+        self.metrics.foreign_messages.labels(name).inc()
+        if name not in self._foreign:
+            self._foreign.add(name)
+            logger.error(
+                "%s has this cluster's keys but another cluster ID, so a second cluster may be running. If its data is "
+                "from before a recovery, run `steer cluster recover --apply` on its host",
+                name,
+            )
 
     def encoded(self, message: Message) -> pb.Message:
         """A message as it travels; entries that go to several members are written once."""

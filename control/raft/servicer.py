@@ -34,9 +34,15 @@ class _RefusedError(Exception):
 
 
 class Servicer(rpc.RaftTransportServicer):
-    """Of the member `name`; `heard` is called with each batch's sender, its address, and what is wrong with it."""
+    """Of the member `name`; `heard` is called with each batch's sender, its address, and what is wrong with it.
 
-    def __init__(self, name: str, receiver: Receiver, heard: Callable[[str, str, str], None]) -> None:
+    `foreign` is called with a sender that belongs to another cluster.
+    """
+
+    def __init__(
+        self, name: str, receiver: Receiver, heard: Callable[[str, str, str], None], foreign: Callable[[str], None]
+    ) -> None:
+        self._foreign = foreign
         self._name = name
         self._receiver = receiver
         self._heard = heard
@@ -124,6 +130,7 @@ class Servicer(rpc.RaftTransportServicer):
             )
         own = self._receiver.cluster_id
         if own and cluster_id and own != cluster_id:
+            self._foreign(sender)
             raise _RefusedError(
                 grpc.StatusCode.FAILED_PRECONDITION,
                 f"cluster ID mismatch: {sender} belongs to cluster {cluster_id}, and {self._name} to cluster {own}. A "

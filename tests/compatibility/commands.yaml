@@ -293,8 +293,12 @@ steer cluster promote --wait: {takes: nothing, default: true}
 steer cluster promote -o: {takes: choice, choices: [text, json], default: text}
 steer cluster promote <1>: {takes: text, required: true}
 steer cluster recover: {does: command}
+steer cluster recover --apply: {takes: nothing}
 steer cluster recover --output: {takes: choice, choices: [text, json], default: text}
+steer cluster recover --timeout: {takes: duration, default: 5m}
+steer cluster recover --yes: {takes: nothing}
 steer cluster recover -o: {takes: choice, choices: [text, json], default: text}
+steer cluster recover -y: {takes: nothing}
 steer cluster remove: {does: command}
 steer cluster remove --output: {takes: choice, choices: [text, json], default: text}
 steer cluster remove -o: {takes: choice, choices: [text, json], default: text}
@@ -305,6 +309,40 @@ steer cluster resize --num-nodes: {takes: integer, required: true}
 steer cluster resize --quiet: {takes: nothing}
 steer cluster resize -q: {takes: nothing}
 steer cluster resize <1>: {takes: text, required: true}
+steer cluster restore: {does: command}
+steer cluster restore --acme-ca-file: {takes: text}
+steer cluster restore --acme-directory: {takes: text}
+steer cluster restore --acme-email: {takes: text}
+steer cluster restore --address: {takes: text}
+steer cluster restore --agent: {takes: nothing}
+steer cluster restore --api-address: {takes: text}
+steer cluster restore --cluster-cidr: {takes: text}
+steer cluster restore --cluster-domain: {takes: text}
+steer cluster restore --control-flag: {takes: text, repeatable: true}
+steer cluster restore --delete-missing-nodes: {takes: nothing}
+steer cluster restore --encrypt-pod-traffic: {takes: nothing}
+steer cluster restore --load-balancer-addresses: {takes: text}
+steer cluster restore --name: {takes: text}
+steer cluster restore --no-agent: {takes: nothing}
+steer cluster restore --node-external-ip: {takes: text}
+steer cluster restore --node-flag: {takes: text, repeatable: true}
+steer cluster restore --node-label: {takes: text, repeatable: true}
+steer cluster restore --node-taint: {takes: text, repeatable: true}
+steer cluster restore --output: {takes: choice, choices: [text, json], default: text}
+steer cluster restore --password-file: {takes: file}
+steer cluster restore --profile: {takes: text}
+steer cluster restore --provider-id: {takes: text}
+steer cluster restore --registry-mirror: {takes: text, repeatable: true}
+steer cluster restore --repo: {takes: text}
+steer cluster restore --restic-flag: {takes: text, repeatable: true}
+steer cluster restore --service-cidr: {takes: text}
+steer cluster restore --timeout: {takes: duration, default: 5m}
+steer cluster restore --tls-san: {takes: text, repeatable: true}
+steer cluster restore --unset: {takes: text, repeatable: true}
+steer cluster restore --yes: {takes: nothing}
+steer cluster restore -o: {takes: choice, choices: [text, json], default: text}
+steer cluster restore -y: {takes: nothing}
+steer cluster restore <1>: {takes: text, default: latest}
 steer cluster rotate-encryption: {does: command}
 steer cluster rotate-encryption --output: {takes: choice, choices: [text, json], default: text}
 steer cluster rotate-encryption --timeout: {takes: text, default: 5m}

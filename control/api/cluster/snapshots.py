@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import zlib
 from collections.abc import AsyncGenerator, Iterator
+from contextlib import suppress
 from hashlib import sha256
 from typing import Protocol
 
@@ -45,9 +46,12 @@ class SnapshotHandlers:
         self._version = version
 
     async def export_keys(self, _request: pb.ExportKeysRequest, caller: Caller) -> pb.ExportKeysResponse:
-        """The keys that a snapshot needs. The verb is not `get`, which read-only roles may have on everything."""
+        """The keys and settings that a restore needs. The verb is not `get`, which read-only roles may have."""
         require(self._context.authorizer, caller, Access("export", "cluster", "keys"))
-        return pb.ExportKeysResponse(files=await asyncio.to_thread(self._pki.shared_files))
+        files, settings = await asyncio.to_thread(self._pki.shared_files), self._pki.join_settings(control=True)
+        with suppress(FileNotFoundError):  # only the installer writes them
+            files[settings.name] = await asyncio.to_thread(settings.read_bytes)
+        return pb.ExportKeysResponse(files=files)
 
     async def save(self, _request: pb.SaveSnapshotRequest, caller: Caller) -> AsyncGenerator[pb.SnapshotPart, None]:
         """Stream the current state in parts. Raises ApiError."""

@@ -27,6 +27,15 @@ groups:
             host and the member's log, and start the member. If the host is permanently lost, remove the member and add a new
             one.
 
+      - alert: SteersmanSecondCluster
+        expr: sum by (peer) (increase(steersman_raft_foreign_messages_total[5m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Member {{ $labels.peer }} belongs to a second cluster with the same keys"
+          description: >-
+            It probably has data from before a recovery or a restore. Switch it off, or run
+            `sudo steer cluster recover --apply` on its host to join the recovered cluster.
+
       - alert: SteersmanDiskFailing
         expr: increase(steersman_raft_disk_failures_total[5m]) > 0
         labels: {severity: critical}

@@ -126,6 +126,9 @@ async def test_a_lost_majority_is_survived_and_stays_lost(world):
     # One of the lost comes back with its old disk: it cannot join, disturb, or bring the old cluster back with the first's vote.
     world.member(others[0]).start("--initial-cluster", world.initial(*NAMES))
     await world.until(lambda: f"belongs to cluster {old}" in world.member(others[0]).text())
+    assert "a second cluster may be running" in world.member(leader).text()
+    world.config(leader, others[0])
+    assert f"recover --apply` on {others[0]}" in world.steer("cluster", "recover").stderr
     async with world.client(leader) as client:
         assert await names_of(client) == {"one", "two", "three"}
         hidden = await client.get("secrets", "hidden")  # carried over without its key, and read with it

@@ -51,6 +51,12 @@ CASES: dict[str, Case] = {
         1,
         'member="b"',
     ),
+    "SteersmanSecondCluster": Case(
+        {'steersman_raft_foreign_messages_total{instance="a",peer="b"}': "1+1x99"},
+        {'steersman_raft_foreign_messages_total{instance="a",peer="b"}': "3x99"},
+        1,
+        'peer="b"',
+    ),
     "SteersmanDiskFailing": Case(
         {'steersman_raft_disk_failures_total{instance="a"}': "0 0 1x99"},
         {'steersman_raft_disk_failures_total{instance="a"}': "3x99"},

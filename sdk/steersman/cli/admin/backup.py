@@ -265,7 +265,7 @@ def restore(
     Examples:
       steer backup restore --claim shop/data-db-0
       steer backup restore --namespace shop --into shop-copy
-      # The whole cluster: write the control plane's files, start it from them, then restore the rest.
+      # The whole cluster in a lab or with Ansible. On other machines, use `steer cluster restore`.
       steer backup restore --control-plane restored
       steer backup restore --all
     """
@@ -304,7 +304,7 @@ def restore(
         if control_plane:
             click.echo(
                 "Next steps:\n"
-                "1. Start a control plane from these files. For machines, see docs/operating/backup.md. For a lab, add\n"
+                "1. Start a control plane from these files. For machines, see docs/operating/recover.md. For a lab, add\n"
                 "   the old lab's --name, --control and --nodes to this command:\n"
                 f"     sudo $(which steer) lab up --restore {shlex.quote(str(control_plane))}\n"
                 "2. Delete the nodes that will not come back: steer delete node NAME\n"

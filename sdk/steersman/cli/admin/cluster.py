@@ -29,7 +29,7 @@ SECTIONS = {
     "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
     "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
     "Network commands": ("pod-range",),
-    "Backup and recovery commands": ("snapshot", "recover"),
+    "Backup and recovery commands": ("snapshot", "recover", "restore"),
     "Encryption commands": ("encryption", "rotate-encryption", "ca"),
 }
 

@@ -1,14 +1,15 @@
 """`cluster snapshot save|verify|restore` and `cluster recover`: back up, verify and restore the cluster's state.
 
 Snapshots are saved over the network. Restoring and recovering change the data directories of stopped members, which
-only `steer-control` on their hosts can do. The commands here check what they can remotely, and print what to run
-where.
+is possible only on their hosts. The commands here check what they can remotely, and print what to run where.
+`recover --apply` is carried out by the installer.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from importlib.metadata import entry_points
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, Trans
 
 from steersman import config as configuration
 from steersman import snapshots
+from steersman.cli.common.durations import DURATION
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
@@ -178,17 +180,34 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
 
 
 @click.command()
+@click.option("--apply", is_flag=True, help="Recover from the member on this machine. Needs root.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask whether the lost members are switched off.")
+@click.option(
+    "--timeout", type=DURATION, default="5m", show_default=True, help="How long --apply waits for the member."
+)
 @format_option
 @click.pass_obj
-def recover(session: Session, output: str) -> None:
-    """Print the steps to recover from a loss of quorum.
+def recover(session: Session, apply: bool, yes: bool, timeout: float, output: str) -> None:
+    """Recover from a loss of quorum.
 
-    Every member is asked for its state, to find the most recent log. Nothing is changed.
+    Without --apply, this asks every member for its state, and changes nothing.
+
+    With --apply, the member on this machine becomes the cluster's only member. That is refused while the cluster has
+    quorum, or if another survivor has a more recent log. On the other old control hosts, the same command then joins
+    the recovered cluster. The old logs are kept, and containers keep running.
 
     \b
     Examples:
       steer cluster recover
+      sudo steer cluster recover --apply
     """
+    if apply:
+        if session.cluster:
+            raise click.UsageError("--apply recovers the member on this machine: leave out --cluster and --context")
+        for point in entry_points(group="steersman.installer", name="recover"):
+            point.load()(yes=yes, timeout_s=timeout, output=output)
+            return
+        raise click.ClickException("only the client is installed here: run this command on a surviving control host")
     found = configuration.load(session.config, session.cluster)
     answers = asyncio.run(_status_of_each_member(found))
     if output == "json":
@@ -204,6 +223,13 @@ def recover(session: Session, output: str) -> None:
     print_rows(rows)
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     click.echo("")
+    if len({a.cluster_id for a in present} - {""}) > 1:
+        newest = max(present, key=lambda a: a.revision)
+        outdated = ", ".join(a.answering_member for a in present if a.cluster_id != newest.cluster_id)
+        raise click.ClickException(
+            f"these members belong to different clusters. To continue with that of {newest.answering_member}, run `sudo "
+            f"steer cluster recover --apply` on {outdated}"
+        )
     if leader := next((a.leader for a in present if a.leader), ""):
         click.echo(f"{leader} is the leader: no recovery is needed")
         return
@@ -214,7 +240,7 @@ def recover(session: Session, output: str) -> None:
         )
         name, address = "NAME", "HOST:PORT"
     else:
-        best = max(present, key=lambda a: (a.term, _last_log_index(a)))
+        best = max(present, key=log_position)
         name = best.answering_member
         address = next((m.raft_address for m in best.members if m.name == name), "HOST:PORT")
         voters = [m for m in best.members if m.role != pb.Member.LEARNER]
@@ -224,7 +250,11 @@ def recover(session: Session, output: str) -> None:
             f"follow these steps. Of the members that respond, {name} appears to have the most recent log."
         )
     click.echo(
-        "\n1. Stop every remaining member, and make sure that the lost members stay off.\n"
+        f"\nSwitch the lost members off. Then run this on {f'the host of {name}' if present else 'a surviving control host'}, "
+        "and afterwards on the other survivors:\n"
+        "     sudo steer cluster recover --apply\n"
+        "\nFor members that were started by hand:\n"
+        "1. Stop every remaining member, and make sure that the lost members stay off.\n"
         "2. Compare the data directories of the remaining members (copy them to one host, or check each in place):\n"
         "     steer-control recover --data-dir DIR [--data-dir DIR2 …]\n"
         "   This changes nothing. It picks the most recent log, and reports what may be lost.\n"
@@ -239,7 +269,7 @@ def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> di
     """The result for `-o json`. `mostAdvanced` is empty if there is a leader or no member responds."""
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     leader = next((a.leader for a in present if a.leader), "")
-    best = max(present, key=lambda a: (a.term, _last_log_index(a))) if present and not leader else None
+    best = max(present, key=log_position) if present and not leader else None
     return {
         "leader": leader,
         "mostAdvanced": best.answering_member if best else "",
@@ -271,6 +301,11 @@ async def _status_of_each_member(found: configuration.ClusterConfig) -> dict[str
                 return error
 
     return dict(zip(found.members, await asyncio.gather(*map(ask, found.members)), strict=True))
+
+
+def log_position(answer: pb.ClusterStatus) -> tuple[int, int]:
+    """Orders the members of one cluster by how recent their logs appear to be."""
+    return answer.term, _last_log_index(answer)
 
 
 def _last_log_index(answer: pb.ClusterStatus) -> int:

@@ -29,6 +29,15 @@ class TransferProgress:
     def warn(self, message: str) -> None:
         self._bar.console.out(f"Warning: {message}", style="yellow", highlight=False)
 
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Hide the bar, which would overwrite a question."""
+        if was_shown := self._bar.live.is_started:
+            self._bar.stop()
+        yield
+        if was_shown:
+            self._bar.start()
+
 
 @contextmanager
 def transfer_progress() -> Iterator[TransferProgress]:

@@ -1,0 +1,305 @@
+"""`steer cluster restore`: installs the first control host from a backup, and restores the images and volumes.
+
+The Raft log is written before the keys and the unit, so no interruption leaves a host that could start an empty cluster
+with the backup's CA. A record beside the log names the backup. A repeated run continues with that backup, and a log
+without a record is never touched.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from ipaddress import IPv4Network
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from control import podranges
+from control.ca import encryption_keys, files
+from control.ca.certificates import ca_hash, pem_blocks
+from control.ca.files import PkiFolder
+from control.ca.rotation import cluster_identity
+from control.member.bootstrap import SERVICE_RANGE
+from control.member.joining import has_log
+from control.store import recovery
+from control.store.mvcc import Mvcc
+from installer import member, peers, services, setup, units
+from installer.flags import Flags
+from installer.host import Host, InstallError
+from installer.settings import Settings
+from installer.setup import Options, Plan
+from installer.units import AGENT, MEMBER
+from steersman import Client, snapshots
+from steersman._backup import catalog
+from steersman._backup.catalog import Backup
+from steersman._backup.claims import VolumeRestorer
+from steersman._backup.restic import Restic
+from steersman._backup.restore import Outcome, Restorer
+from steersman._backup.selection import of_kind
+from steersman._volumes.listing import list_volumes
+from steersman._volumes.transfer import Progress
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, SystemEntropy
+from steersman.config import ClusterConfig
+from steersman.images.cluster_registry import ClusterRegistry
+from steersman.transport import GrpcTransport
+from steersman.types import Node
+
+KUBELET_PORT: Final = 10250
+
+
+class Record(msgspec.Struct, frozen=True):
+    """The restore that has written this host's log, with the name, address and settings that it chose."""
+
+    backup: str
+    name: str
+    address: str
+    settings: Settings
+    is_default: bool  # the user named no backup, so older ones may fill its gaps
+    finished: bool = False
+
+
+def restore(
+    host: Host,
+    options: Options,
+    restic: Restic,
+    backup_id: str,
+    progress: Progress,
+    confirm: Callable[[str], None],
+    *,
+    delete_missing_nodes: bool = False,
+) -> dict[str, Any]:
+    """Restore a cluster, or continue to. The result's `failed` lists the images and volumes that are still missing.
+
+    `confirm` gets a question, and raises unless the user agrees.
+    """
+    record = _record_to_continue(host, backup_id, options)
+    host.progress(f"reading the repository {restic.display_name}")
+    backup = catalog.open_backup(restic, record.backup if record else backup_id)
+    backup = replace(backup, is_default=record.is_default) if record else backup
+    manifest = backup.manifest
+    host.progress(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")
+    if catalog.STATE not in backup.files:
+        raise InstallError(f"backup {manifest.id} is of a cluster with an external etcd: restore that with etcdutl")
+    for omission in manifest.skipped:
+        host.warn(f"{omission.what} is not in the backup: {omission.reason}")
+    with _unpacked(host, backup) as (saved, snapshot):
+        keys = _keys(host, PkiFolder(saved.layout.pki))
+        record = record or _write_log(host, options, backup, saved, snapshot, keys, confirm)
+    if Settings.read(host) is None:
+        record.settings.write(host, member.USER)
+    member.install_keys(host, keys)
+    cluster_name = record.settings.cluster.split()[0]
+    result = setup.init(host, replace(options, name=record.name, address=record.address, cluster_name=cluster_name))
+    outcome, missing = _restore_data(host, backup, progress, options.timeout_s, delete_missing=delete_missing_nodes)
+    if not outcome.failed:
+        _save(host, msgspec.structs.replace(record, finished=True))
+    return result | msgspec.to_builtins(outcome) | {"missingNodes": missing}
+
+
+@contextmanager
+def _unpacked(host: Host, backup: Backup) -> Iterator[tuple[Host, Path]]:
+    """A view of the host with the backup's PKI directory, and the snapshot file, which may be too large for /run."""
+    layout = replace(host.layout, etc=host.layout.run / "backup")
+    if layout.etc.exists():  # of a run that was killed
+        shutil.rmtree(layout.etc)
+    layout.pki.mkdir(parents=True, mode=0o700)
+    try:
+        for name, content in backup.files.items():
+            if Path(name).parent == Path(catalog.PKI):
+                (layout.pki / Path(name).name).write_bytes(content)
+        with os.fdopen(os.memfd_create(catalog.STATE), "wb") as snapshot:
+            snapshot.write(backup.files[catalog.STATE])
+            snapshot.flush()
+            yield Host(layout), Path(f"/proc/self/fd/{snapshot.fileno()}")
+    finally:
+        shutil.rmtree(layout.etc)
+
+
+def _record_path(host: Host) -> Path:
+    return host.layout.member_data / "restore.json"
+
+
+def _save(host: Host, record: Record) -> None:
+    host.write(_record_path(host), msgspec.json.encode(record), mode=0o600)
+
+
+def _record_to_continue(host: Host, backup_id: str, options: Options) -> Record | None:
+    """None if the host has no log yet. Raises InstallError if it has data that this restore did not write."""
+    layout, path = host.layout, _record_path(host)
+    if layout.unit(AGENT).exists() and not layout.unit(MEMBER).exists():
+        raise InstallError("this host is a node: use another, or run `steer cluster uninstall --keep-volumes` first")
+    recovery.finish_replacement(layout.member_data)
+    if not has_log(layout.member_data):
+        return None
+    record = msgspec.json.decode(path.read_bytes(), type=Record) if path.exists() else None
+    if record is None or record.finished or backup_id not in (catalog.LATEST, record.backup):
+        origin = (
+            f", from {'a finished' if record.finished else 'an unfinished'} restore of {record.backup}"
+            if record
+            else ""
+        )
+        raise InstallError(
+            f"this host already has a cluster's data{origin}, so nothing was "
+            "changed. If that cluster has lost quorum, run `steer cluster recover --apply`. To replace its state with the "
+            f"backup, stop {MEMBER} on all control hosts, rename {layout.member_data / 'raft'}, and repeat this command"
+        )
+    if options.name not in ("", record.name) or options.address not in ("", record.address):
+        raise InstallError(f"this restore began with --name {record.name} --address {record.address}: use the same")
+    return record
+
+
+def _keys(host: Host, saved: PkiFolder) -> dict[str, bytes]:
+    """The keys to run with. A host that still has the cluster's keys keeps them, because they may have been rotated."""
+    keys, own = saved.shared_files(), PkiFolder(host.layout.pki)
+    if not own.ca_certificate.exists():
+        return keys
+    if cluster_identity(own.read(own.ca_certificate)) != cluster_identity(keys["ca.crt"]):
+        raise InstallError(
+            f"{own.path} has the keys of another cluster, so nothing was changed: use another host, or run `steer "
+            "cluster uninstall` first"
+        )
+    both = {key.id: key for pki in (own, saved) if pki.encryption_keys.exists() for key in pki.keys()}  # noqa: SIM118
+    return own.shared_files() | ({encryption_keys.FILE: encryption_keys.encode(list(both.values()))} if both else {})
+
+
+def _write_log(
+    host: Host,
+    options: Options,
+    backup: Backup,
+    unpacked: Host,
+    snapshot: Path,
+    keys: dict[str, bytes],
+    confirm: Callable[[str], None],
+) -> Record:
+    """Run all checks, and then turn the snapshot into the log of a cluster with one member."""
+    layout, manifest = host.layout, backup.manifest
+    state = Mvcc()
+    state.restore(snapshots.read(snapshot)[1])
+    settings = Settings.read(host) or Settings.read(unpacked) or _settings_from_objects(host, backup)
+    cluster = f"{options.cluster_name or settings.cluster.split()[0]} {cluster_identity(keys['ca.crt'])}"
+    settings = msgspec.structs.replace(settings, cluster=cluster)
+    plan = setup.make_plan(host, options, settings, [], ca_hash(pem_blocks(keys["ca.crt"])[0]), control=True)
+    assert plan.member is not None
+    _check_ranges(plan.member, backup, state)
+    old_members = peers.announced(state)
+    _check_old_cluster_is_off(host, unpacked, plan, old_members)
+    setup.check(host, plan)
+    confirm(
+        f"No response from {', '.join(old_members)}. If they are only cut off, restoring creates a second cluster. Are "
+        f"they switched off for good, so that {plan.name} can continue from the state of {manifest.time}?"
+    )
+    if layout.unit(MEMBER).exists():
+        services.stop(host, MEMBER)
+    member.install_keys(host, {})  # only the user and the directories
+    record = Record(manifest.id, plan.name, plan.address, plan.settings, backup.is_default)
+    _save(host, record)
+    recovery.set_aside(layout.member_data)  # the remains of a damaged log
+    header, chunks = snapshots.read(snapshot)
+    members = {plan.name: plan.member.get("--raft-listen")}
+    recovery.restore(layout.member_data, members, SystemEntropy().token(16), header.cluster_id, chunks)
+    host.progress(f"restored the cluster's state: {header.keys} keys")
+    return record
+
+
+def _check_old_cluster_is_off(host: Host, unpacked: Host, plan: Plan, addresses: dict[str, str]) -> None:
+    host.progress(f"asking the old members: {', '.join(addresses)}")
+    files.replace_member(PkiFolder(unpacked.layout.pki), plan.name, [plan.address], SystemClock())
+    survivors = peers.running(unpacked, addresses)
+    if peer := next((peer for peer in survivors if peer.status.leader), None):
+        raise InstallError(
+            f"the cluster is still running on {peer}, so nothing was changed. To restore a namespace or a claim in it, "
+            "use `steer backup restore`. To replace it, switch its members off first"
+        )
+    if survivors:
+        raise InstallError(
+            f"{survivors[0]} has survived, so nothing was changed. To continue from its data, run `sudo steer cluster "
+            "recover --apply` there. To use the backup instead, switch that member off first"
+        )
+
+
+def _service_flags(backup: Backup) -> Flags:
+    """The flags that the saved objects reveal."""
+    specs = {
+        (o["kind"], o["metadata"].get("namespace", ""), o["metadata"]["name"]): o.get("spec") for o in backup.objects
+    }
+    return Flags.of(
+        service_cidr=(specs.get(("ServiceCIDR", "", SERVICE_RANGE)) or {}).get("cidrs", [])[:1],
+        dns_ip=(specs.get(("Service", "kube-system", "kube-dns")) or {}).get("clusterIP"),
+    )
+
+
+def _settings_from_objects(host: Host, backup: Backup) -> Settings:
+    host.warn(
+        "this backup does not have the servers' flags: pass the options that the cluster was installed with, such as "
+        "--cluster-cidr, --profile and --registry-mirror"
+    )
+    return Settings(setup.DEFAULT_CLUSTER, _service_flags(backup).words)
+
+
+def _check_ranges(flags: Flags, backup: Backup, state: Mvcc) -> None:
+    """Raises InstallError if the saved Services and nodes have addresses outside the ranges in `flags`."""
+    for name, value in _service_flags(backup):
+        if flags.get(name) != value:
+            raise InstallError(f"{name} cannot be changed by a restore: it is {value}")
+    added = state.get(podranges.KEY)
+    ranges = [flags.get("--cluster-cidr"), *(msgspec.json.decode(added.value) if added else ())]
+    for node in of_kind(backup.objects, "Node"):
+        pods = node.get("spec", {}).get("podCIDR")
+        if pods and not any(IPv4Network(pods).subnet_of(IPv4Network(cidr)) for cidr in ranges):
+            raise InstallError(
+                f"node {node['metadata']['name']} has the pod range {pods}, which is outside {ranges[0]}: pass the old "
+                "cluster's --cluster-cidr"
+            )
+
+
+def _restore_data(
+    host: Host, backup: Backup, progress: Progress, timeout_s: float, *, delete_missing: bool
+) -> tuple[Outcome, list[str]]:
+    """Restore the images and volumes. Also returns the nodes that are still missing."""
+    pki, flags = PkiFolder(host.layout.pki), units.installed_flags(host.layout, MEMBER)
+    assert flags is not None
+    members, server = (member.grpc_address(flags),), f"https://{member.rest_address(flags)}"
+    config = ClusterConfig("", members, pki.ca_certificate, pki.certificate, pki.key, server=server)
+    with (
+        Client(lambda: AsyncClient(GrpcTransport.from_config(config))) as client,
+        ClusterRegistry.of(config) as registry,
+    ):
+        missing = _missing_nodes(host, client, timeout_s)
+        if delete_missing:
+            missing = [name for name in missing if not _delete_if_off(host, client, name)]
+        return client.call(lambda api: Restorer(VolumeRestorer(api, backup, progress), registry).everything()), missing
+
+
+def _missing_nodes(host: Host, client: Client, timeout_s: float) -> list[str]:
+    """The nodes that have not connected. The snapshot shows them as Ready until their leases expire."""
+    host.progress("waiting for the other nodes")
+    missing: list[str] = []
+
+    def undecided() -> str:
+        missing[:] = sorted(client.call(list_volumes).unsearched)
+        names = [node.name for node in client.list(Node) if node.ready and node.name in missing]
+        return f"{', '.join(names)} is Ready, but does not respond" if names else ""
+
+    services.wait(undecided, timeout_s)
+    return missing
+
+
+def _delete_if_off(host: Host, client: Client, name: str) -> bool:
+    """A surviving node may only lack the new control host's address. Its volumes are newer than the backup."""
+    status = client.get("nodes", name).get("status", {})
+    port = status.get("daemonEndpoints", {}).get("kubeletEndpoint", {}).get("Port") or KUBELET_PORT
+    own_addresses = {(units.installed_flags(host.layout, AGENT) or Flags()).get("--address")}
+    addresses = {entry["address"] for entry in status.get("addresses", ()) if entry["type"] == "InternalIP"}
+    if any(peers.is_listening(f"{address}:{port}") for address in addresses - own_addresses):
+        host.warn(
+            f"node {name} was not deleted, because an agent is running at its address: run the join command there"
+        )
+        return False
+    client.delete(Node, name)
+    host.progress(f"deleted the node {name}")
+    return True

@@ -1,0 +1,266 @@
+"""`steer cluster recover --apply` and `steer cluster restore`, with real logs, keys and restic, and modelled servers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock, patch
+
+import click
+import msgspec
+import pytest
+
+from control.ca import files
+from control.ca.files import PkiFolder
+from control.member.joining import has_log
+from control.raft.messages import Membership, SnapshotMeta
+from control.store import recovery
+from control.store.interface import Cause, Put, Txn
+from control.store.mvcc import Mvcc
+from control.store.rebase import REVISION_GAP
+from installer import cli, quorum, recovery_cli, restore, units
+from installer.host import InstallError
+from installer.peers import Peer
+from installer.units import MEMBER
+from steersman import snapshots
+from steersman._backup import catalog
+from steersman._backup.restic import Restic
+from steersman._backup.restore import Outcome
+from steersman.v1 import cluster_pb2 as pb
+from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Cluster, Machine, Model
+from tests.interruptions import Result, Scenario, interrupt_each_step
+from tests.interruptions.steps import INJECTED, Injector
+from tests.restic import create_repository
+
+INIT = f"init --name {NAME} --address {ADDRESS}"
+RESTORE = f"restore --yes --repo backups --password-file password --name {NAME} --address {ADDRESS}"
+ALL = {NAME: ADDRESS, **OTHERS}
+
+
+def stored_state() -> Mvcc:
+    puts = [
+        Put(f"/cluster/members/{name}", json.dumps({"grpc": f"{address}:7443", "rest": ""}).encode())
+        for name, address in ALL.items()
+    ]
+    state = Mvcc()
+    state.apply(Txn((*puts, Put("/precious", b"{}")), Cause(0, "test")), 1)
+    return state
+
+
+def status(name: str, voters: Any = ALL, *, last_index: int = 9, **fields: Any) -> pb.ClusterStatus:
+    members = [pb.Member(name=voter, role=pb.Member.FOLLOWER, match_index=last_index) for voter in voters]
+    return pb.ClusterStatus(**{"cluster_id": "old", "answering_member": name, "members": members} | fields)
+
+
+class RecoveringMachine(Machine):
+    """Its member has a real log. `peers` are the other members that respond."""
+
+    peers: tuple[Peer, ...] = ()
+
+    def write_log(self, cluster_id: str, learners: frozenset[str] = frozenset()) -> None:
+        shutil.rmtree(self.layout.member_data / "raft")
+        addresses = {name: f"{address}:7444" for name, address in ALL.items()}
+        membership = Membership(frozenset(ALL) - learners, learners, addresses, cluster_id)
+        recovery.begin(self.layout.member_data, SnapshotMeta(9, 1, membership), stored_state().snapshot())
+
+    def start(self, model: Model, unit: str) -> None:
+        had_log = has_log(self.layout.member_data)
+        super().start(model, unit)
+        if unit == MEMBER and not had_log and NAME in model.cluster.learners:
+            self.write_log("new", frozenset([NAME]))
+        elif unit == MEMBER and had_log and recovery.inspect(self.layout.member_data).voters == [NAME]:
+            model.cluster = Cluster({NAME: ADDRESS}, objects=model.cluster.objects)
+
+    def _run(self, *arguments: str) -> int:
+        def running(_: object, addresses: dict[str, str]) -> list[Peer]:
+            with Injector.current.simulated("Status", InstallError(INJECTED), reads=True):
+                if (
+                    NAME in addresses
+                    and self.peers
+                    and self.read().is_ready(MEMBER)
+                    and NAME in self.read().cluster.addresses
+                ):
+                    return [Peer("", status(NAME, cluster_id="new", leader="second"))]
+                return [peer for peer in self.peers if peer.address in addresses.values()]
+
+        def restore_data(_: object, backup: catalog.Backup, *_more: Any, **_options: Any) -> tuple[Outcome, list[str]]:
+            with Injector.current.simulated("volumes", InstallError(INJECTED)), self.model() as model:
+                model.cluster.objects["Volume", "data"] = backup.manifest.id
+            return Outcome(backup.manifest.id), []
+
+        patch("installer.peers.running", running).start()
+        patch.object(restore, "_restore_data", restore_data).start()
+        cli.restore = recovery_cli.restore
+        cli.recover = click.command("recover")(lambda: recovery_cli.recover(yes=True, timeout_s=300, output=""))
+        return super()._run(*arguments)
+
+    def back_up(self, backup_id: str = "1", pki: Path | None = None, objects: Any = ()) -> None:
+        """Add a backup as an earlier release made it, without the servers' flags."""
+        if not (self.root / "backups").exists():
+            create_repository(self.root / "backups", "secret")
+            (self.root / "password").write_text("secret")
+        contents = {f"pki/{name}": key for name, key in PkiFolder(pki or self.root / "ca").shared_files().items()}
+        contents |= {
+            catalog.STATE: snapshot_file(self.root / f"{backup_id}.snapshot"),
+            catalog.OBJECTS: msgspec.json.encode(objects),
+        }
+        manifest = catalog.Manifest(backup_id, "shop", f"2026-01-0{backup_id}T00:00:00Z", "1")
+        catalog.finish(
+            Restic(str(self.root / "backups"), self.root / "password", ["--no-cache"]), manifest, contents, Mock()
+        )
+
+
+def snapshot_file(path: Path) -> bytes:
+    async def parts() -> Any:
+        chunks = list(stored_state().snapshot())
+        yield pb.SnapshotPart(
+            header=pb.SnapshotHeader(format=snapshots.FORMAT, cluster_id="old", revision=1, keys=4, records=4)
+        )
+        for number, data in enumerate(chunks):
+            yield pb.SnapshotPart(chunk=pb.SnapshotChunk(number=number, data=data, crc32=zlib.crc32(data)))
+        content = b"".join(chunks)
+        yield pb.SnapshotPart(
+            trailer=pb.SnapshotTrailer(chunks=len(chunks), bytes=len(content), sha256=sha256(content).digest())
+        )
+
+    asyncio.run(snapshots.save(parts(), path))
+    return path.read_bytes()
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> RecoveringMachine:
+    machine = RecoveringMachine(tmp_path / "machine")
+    machine.create()
+    return machine
+
+
+def only_survivor(machine: RecoveringMachine) -> None:
+    machine.steer(INIT)
+    machine.write_log("old")
+
+
+def recovered_elsewhere(machine: RecoveringMachine) -> None:
+    only_survivor(machine)
+    recovered = status("second", ["second"], cluster_id="new", leader="second", revision=REVISION_GAP)
+    machine.peers = (Peer(f"{OTHERS['second']}:7443", recovered),)
+    with machine.model() as model:
+        model.cluster.addresses = {"second": OTHERS["second"]}
+
+
+def lost_its_log(machine: RecoveringMachine) -> None:
+    machine.steer(INIT)
+    machine.back_up(pki=machine.layout.pki)
+    shutil.rmtree(machine.layout.member_data / "raft")
+
+
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize(
+    ("before", "line"),
+    [
+        pytest.param(only_survivor, "recover", id="recover"),
+        pytest.param(recovered_elsewhere, "recover", id="rejoin"),
+        pytest.param(RecoveringMachine.back_up, RESTORE, id="restore"),
+        pytest.param(lost_its_log, RESTORE, id="restore-in-place"),
+    ],
+)
+def test_an_interrupted_command_keeps_the_old_log_and_can_be_repeated(
+    machine: RecoveringMachine, before: Callable[[RecoveringMachine], None], line: str
+) -> None:
+    before(machine)
+    layout, foundings = machine.layout, machine.read().foundings
+    template = shutil.copytree(machine.root, machine.root.with_name("template"), symlinks=True)
+
+    def logs() -> set[bytes]:
+        return {path.read_bytes() for path in layout.member_data.glob("raft*/snapshot-*")}
+
+    old_logs = logs()
+
+    def check(_: Result | None) -> None:
+        assert old_logs <= logs()
+        assert machine.read().foundings == foundings
+        assert foundings or has_log(layout.member_data) or not (layout.pki / "ca.crt").exists()
+
+    def state() -> object:
+        check(None)
+        log = recovery.inspect(layout.member_data)
+        assert log.state.get("/precious")
+        assert log.membership.cluster_id != "old"
+        names = sorted(path.name for directory in (layout.member_data, layout.run) for path in directory.iterdir())
+        keys = PkiFolder(layout.pki).shared_files()
+        return machine.read(), log.voters, log.revision, names, keys, layout.unit(MEMBER).read_text()
+
+    @contextmanager
+    def prepare() -> Iterator[Scenario]:
+        shutil.rmtree(machine.root)
+        shutil.copytree(template, machine.root, symlinks=True)
+        yield Scenario(machine.command(line), state, check, machine.env, already_done="from a finished restore")
+
+    assert interrupt_each_step(prepare, sample=2)
+
+
+@pytest.mark.parametrize(
+    ("other", "error"),
+    [
+        (status("b", leader="c"), "has quorum, and c is its leader"),
+        (status("b", "abcde", last_index=10), "b has a more recent log"),
+        (status("b", cluster_id="empty", leader="b"), "runs another cluster with the same keys"),
+    ],
+)
+def test_a_recovery_is_refused_if_another_member_knows_better(other: pb.ClusterStatus, error: str) -> None:
+    with pytest.raises(InstallError, match=error):
+        quorum.choose(status("a", "abcde"), [Peer("b:7443", other)])
+
+
+def test_a_recovery_is_refused_only_if_more_than_half_of_the_voters_have_survived() -> None:
+    others = [Peer("b:7443", status("b")), Peer("learner:7443", status("learner"))]
+    assert quorum.choose(status("a", "abcd"), others) is None
+    with pytest.raises(InstallError, match=r"a majority of the voters has survived \(a, b\)"):
+        quorum.choose(status("a", "abc"), others)
+
+
+def test_a_learner_recovers_alone_and_other_learners_are_dropped(machine: RecoveringMachine) -> None:
+    machine.steer(INIT)
+    machine.write_log("old", frozenset([NAME, "third"]))
+    assert "May be lost" in machine.steer("recover").output
+    log = recovery.inspect(machine.layout.member_data)
+    assert (log.voters, list(log.membership.addresses)) == ([NAME], [NAME])
+
+
+def test_a_repeated_restore_continues_with_its_own_backup(machine: RecoveringMachine) -> None:
+    machine.back_up("1")
+    machine.steer(RESTORE, interrupt="kill at volumes #1")
+    machine.back_up("2")
+    assert "from an unfinished restore of 1" in machine.steer(f"{RESTORE} 2", status=1).output
+    machine.steer(RESTORE)
+    assert machine.read().cluster.objects["Volume", "data"] == "1"
+    assert "from a finished restore of 1" in machine.steer(RESTORE, status=1).output
+
+
+def test_a_restore_replaces_no_log_and_no_keys(machine: RecoveringMachine) -> None:
+    pki = PkiFolder(machine.layout.pki)
+    only_survivor(machine)
+    machine.back_up("1")
+    machine.back_up("2", pki.path)
+    assert "already has a cluster's data" in machine.steer(RESTORE, status=1).output
+    recovery.set_aside(machine.layout.member_data)
+    assert "the keys of another cluster" in machine.steer(f"{RESTORE} 1", status=1).output
+    new, old = files.change_keys(pki.path, (), rotate=True)
+    files.change_keys(pki.path, (), drop=old.id)
+    machine.steer(RESTORE)
+    assert [key.id for key in pki.keys()] == [new.id, old.id]  # noqa: SIM118
+
+
+def test_a_backup_without_flags_is_restored_only_with_its_address_ranges(machine: RecoveringMachine) -> None:
+    node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "spec": {"podCIDR": "10.200.1.0/24"}}
+    services = {"apiVersion": "", "kind": "ServiceCIDR", "metadata": {"name": "kubernetes"}}
+    machine.back_up(objects=[node, services | {"spec": {"cidrs": ["10.97.0.0/16"]}}])
+    assert "pass the old cluster's --cluster-cidr" in machine.steer(RESTORE, status=1).output
+    assert "does not have the servers' flags" in machine.steer(f"{RESTORE} --cluster-cidr 10.200.0.0/16").output
+    assert units.installed_flags(machine.layout, MEMBER).get("--service-cidr") == "10.97.0.0/16"

@@ -1,0 +1,181 @@
+"""`steer cluster recover --apply` and `steer cluster restore` on bare hosts. The tests follow each other.
+
+They run on demand: `pytest tests/provisioning/recovery.py`.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+
+import pytest
+
+from lab import hosts
+from lab.topology import Host
+from tests.e2e.composecomparison import write_images
+from tests.e2e.raised import eventually
+from tests.provisioning.plays import COMMAND_S, RELEASE, Site
+from tests.provisioning.test_init import STEER, TRACES, everywhere, fails, give, join
+from tests.restic import create_repository
+
+pytestmark = [pytest.mark.timeout(3600), pytest.mark.usefixtures("cluster")]
+HOSTS = (3, 2)  # the last host is a spare
+RECOVER = "steer cluster recover --apply"
+RESTORE = f"RESTIC_PASSWORD=secret {STEER} cluster restore --repo /opt/backups"
+LOG = "/var/lib/steersman/control/raft"
+CONTAINERS = "pgrep -x sleep"
+
+
+def database(name: str, node: Host) -> bytes:
+    """A StatefulSet that runs one of the cluster's own images, on `node` if that exists."""
+    mounts = [{"name": "data", "mountPath": "/data"}]
+    container = {"name": "db", "image": "cases.test/app:latest", "command": ["sleep", "86400"], "volumeMounts": mounts}
+    container["envFrom"] = [{"secretRef": {"name": "login"}}]
+    on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node.name]}]}
+    preferred = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "preference": on_node}]}
+    pod = {"containers": [container], "affinity": {"nodeAffinity": preferred}, "terminationGracePeriodSeconds": 1}
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "32Mi"}}}
+    spec = {
+        "selector": {"matchLabels": {"app": name}},
+        "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+    }
+    return json.dumps(
+        {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": name}, "spec": spec}
+    ).encode()
+
+
+def await_output(site: Site, host: Host, script: str, text: str) -> None:
+    eventually(
+        lambda: text in site.on(host, f"{script} 2>&1 || true"), f"{script} prints {text}", within=COMMAND_S, every=2
+    )
+
+
+def await_data(site: Site, host: Host, **rows: str) -> None:
+    for name, content in rows.items():
+        await_output(
+            site, host, f"steer exec {name}-0 -- sh -c 'echo $password $(cat /data/rows)'", f"hidden {content}"
+        )
+
+
+def switch_off(site: Site, *victims: Host) -> None:
+    for host in victims:
+        hosts.kill(site.topology, host)
+
+
+def switch_on(site: Site, host: Host) -> None:
+    site.lab.boot(host)
+    site.lab.wait(host)
+
+
+@pytest.fixture(scope="module")
+def cluster(site: Site) -> None:
+    """Three control hosts and a node, a volume on the first host and one on the node, and a backup on every host."""
+    first, second, third, node, _ = everywhere(site)
+    own, *others = (site.topology.host_directory(host) / "opt" for host in everywhere(site))
+    (own / "package").mkdir()
+    subprocess.run(["tar", "-xzf", RELEASE, "-C", own / "package"], check=True)
+    for other in others:
+        subprocess.run(["cp", "--archive", "--link", own / "package", other], check=True)
+    options = (
+        f"--registry-mirror docker.io={site.lab.mirror} --cluster-cidr 10.200.0.0/16 --control-flag=--history-age=4h"
+    )
+    created = json.loads(site.on(first, f"{STEER} cluster init --cluster-name shop {options} -o json"))
+    for host in (second, third):
+        site.on(host, join(site, created["joinControl"]["token"], "--control"))
+    site.on(node, join(site, created["join"]["token"]))
+    write_images(own / "images.tar")
+    site.on(first, "steer image load /opt/images.tar")
+    site.on(first, "steer create secret generic login --from-literal password=hidden")
+    for name, host in (("lost", first), ("kept", node)):
+        site.on(first, f"steer apply -f {give(site, first, f'{name}.json', database(name, host))}")
+        await_output(site, first, f"steer exec {name}-0 -- sh -c 'echo saved | tee /data/rows'", "saved\n")
+        assert host.name in site.on(first, f"steer get pod {name}-0 -o wide")
+    create_repository(own / "backups", "secret")
+    site.on(first, "RESTIC_PASSWORD=secret steer backup create --repo /opt/backups")
+    for other in others:
+        shutil.copytree(own / "backups", other / "backups")
+    site.on(first, "steer exec kept-0 -- sh -c 'echo newer >/data/rows'")
+
+
+def test_both_commands_refuse_while_the_cluster_runs(site: Site) -> None:
+    first, _, _, node, spare = everywhere(site)
+    assert "the cluster has quorum" in fails(site, first, f"{RECOVER} --yes")
+    assert "not a control host" in fails(site, node, f"{RECOVER} --yes")
+    assert "already has a cluster's data" in fails(site, first, f"{RESTORE} --yes")
+    assert "the cluster is still running" in fails(site, spare, f"{RESTORE} --yes")
+    assert site.on(spare, TRACES) == ""
+
+
+def test_one_survivor_recovers_the_cluster_and_no_container_restarts(site: Site) -> None:
+    first, second, third, node, spare = everywhere(site)
+    containers = site.on(node, CONTAINERS)
+    switch_off(site, first, second)
+    await_output(site, third, "steer cluster recover", "No leader")
+    assert "has survived" in fails(site, spare, f"{RESTORE} --yes")
+    assert "pass --yes" in fails(site, third, RECOVER)
+    print(site.on(third, f"{RECOVER} --yes 2>&1"))
+    await_data(site, third, kept="newer")
+    assert site.on(node, CONTAINERS) == containers
+    repeated = json.loads(site.on(third, f"{RECOVER} -o json"))
+    assert (repeated["changed"], repeated["keptLogs"]) == (False, [f"{LOG}.before-1"])
+
+
+def test_lost_members_that_come_back_are_reported_and_join_with_the_same_command(site: Site) -> None:
+    first, second, third, _, _ = everywhere(site)
+    site.on(third, "steer create configmap after-recovery")
+    for host in (first, second):
+        switch_on(site, host)
+    await_output(site, third, RECOVER, "runs a second cluster")
+    assert "a second cluster may be running" in site.on(third, "journalctl -u steersman-control")
+    for host in (first, second):
+        print(site.on(host, f"{RECOVER} --yes 2>&1"))
+        site.on(host, "steer get configmap after-recovery")
+    await_output(site, first, "steer cluster members -o json", '"well": 3')
+    await_data(site, first, lost="saved", kept="newer")
+
+
+def test_the_first_member_is_replaced_as_the_manual_says(site: Site) -> None:
+    first, _, third, _, _ = everywhere(site)
+    site.on(first, "systemctl stop steersman-control")
+    await_output(site, third, f"steer cluster remove {first.name}", "removed")
+    site.on(first, f"mv {LOG} {LOG}.damaged && steer cluster init && steer get configmap after-recovery")
+    await_output(site, third, "steer cluster members -o json", '"well": 3')
+
+
+def test_a_restore_at_a_new_address_keeps_the_surviving_node_and_its_newer_data(site: Site) -> None:
+    *controls, node, spare = everywhere(site)
+    containers = site.on(node, CONTAINERS)
+    switch_off(site, *controls)
+    assert "pass --yes" in fails(site, spare, RESTORE)
+    print(errors := fails(site, spare, f"{RESTORE} --yes 1>&2"))
+    assert "the restore is incomplete" in errors
+    errors = fails(site, spare, f"{RESTORE} --delete-missing-nodes -o json >/opt/result")
+    assert f"node {node.name} was not deleted" in errors
+    site.on(node, json.loads(site.on(spare, "cat /opt/result"))["join"]["command"].replace("sudo ", ""))
+    result = json.loads(site.on(spare, f"{RESTORE} -o json"))
+    assert (result["cluster"], result["missingNodes"]) == ("shop", [])
+    await_data(site, spare, lost="saved", kept="newer")
+    assert site.on(node, CONTAINERS) == containers
+    assert "--history-age 4h" in site.on(spare, "systemctl cat steersman-control")
+
+
+def test_one_command_restores_everything_when_all_machines_are_lost(site: Site) -> None:
+    first, _, _, node, spare = everywhere(site)
+    switch_off(site, node, spare)
+    switch_on(site, first)
+    site.on(first, "steer cluster uninstall --force --yes --delete-volumes --timeout 10s")
+    print(site.on(first, f"{RESTORE} --yes --delete-missing-nodes 2>&1"))
+    await_data(site, first, lost="saved", kept="saved")
+
+
+def test_the_only_control_host_is_restored_in_place_after_it_has_lost_its_log(site: Site) -> None:
+    first = site.topology.controls[0]
+    site.on(first, "RESTIC_PASSWORD=secret steer backup create --repo /opt/backups")
+    site.on(first, "steer exec kept-0 -- sh -c 'echo newest >/data/rows'")
+    containers = site.on(first, CONTAINERS)
+    site.on(first, f"systemctl stop steersman-control && rm -r {LOG} && systemctl start steersman-control")
+    site.on(first, f"{RESTORE} --yes")
+    await_data(site, first, lost="saved", kept="newest")
+    assert site.on(first, CONTAINERS) == containers
