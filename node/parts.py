@@ -235,6 +235,7 @@ class Parts:
         self.trash = Trash(
             self.assignments.objects["TrashedVolume"],
             self.assignments.volumes,
+            self.assignments.objects["Namespace"],
             self.volumes.made,
             signals.disk_thresholds,
             self.control.send,

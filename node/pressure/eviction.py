@@ -18,7 +18,7 @@ from node.pods.monitors import EVICTION_GRACE_S
 from node.pods.status import LOW_ON_RESOURCE
 from node.pods.worker import PodWorker
 from node.pressure import ranking
-from node.pressure.settings import CONDITIONS, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
+from node.pressure.settings import CONDITIONS, INODES, MEMORY, SIGNALS, STORAGE, PressureSettings, Threshold
 from node.pressure.signals import Reading, Signals, device_of
 from node.pressure.usage import PodUsage
 from node.runtime.interface import RuntimeFailure
@@ -60,7 +60,7 @@ class EvictionManager:
         usage: PodUsage,
         remove_images: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
-        trash_can_free: Callable[[int], bool] = lambda _device: False,
+        trash_can_free: Callable[[int, bool], bool] = lambda _device, _inodes: False,
     ) -> None:
         self._settings = settings
         self._host = host
@@ -103,7 +103,9 @@ class EvictionManager:
                 target = threshold + settings.minimum_reclaim.get(reading.signal, Threshold()).of(reading.capacity)
                 before = self._shortages.get(key)
                 if reading.available < (target if before else threshold):
-                    if reading.device is not None and self._trash_can_free(reading.device):
+                    if reading.device is not None and self._trash_can_free(
+                        reading.device, SIGNALS[reading.signal] == INODES
+                    ):
                         continue
                     shortages[key] = Shortage(reading, threshold, target, hard, before.since if before else now)
                     self._last_pressure[CONDITIONS[shortages[key].resource]] = now

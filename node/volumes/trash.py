@@ -25,6 +25,7 @@ from node.volumes import diskimage, provisioned, trashfiles
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 from steersman.clock import Clock
+from steersman.types import Namespace
 from steersman.v1 import node_pb2
 
 log = logging.getLogger(__name__)
@@ -57,6 +58,7 @@ class Trash:
         self,
         trash: Mapping[str, TrashedVolume],
         volumes: Mapping[str, PersistentVolume],
+        namespaces: Mapping[str, Namespace],
         notes: Path,
         thresholds: Thresholds,
         send: Callable[[node_pb2.AgentMessage], object],
@@ -67,6 +69,7 @@ class Trash:
     ) -> None:
         self._trash = trash
         self._volumes = volumes
+        self._namespaces = namespaces
         self._notes = notes
         self._thresholds = thresholds
         self._send = send
@@ -78,14 +81,17 @@ class Trash:
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
 
-    def can_free(self, device: int) -> bool:
-        """Whether a shortage on a disk is still for the trash to resolve, and not for an eviction."""
+    def can_free(self, device: int, inodes: bool) -> bool:
+        """Whether a shortage of space or `inodes` on a disk is still for the trash to resolve, and not for an eviction."""
         now = self._clock.monotonic()
         if device in self._freed_at and now - self._freed_at[device] < 2 * TICK_S:
             return True  # some file systems free blocks in the background
         volumes = [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]
         return now - self._worked_at < STALLED_S and any(
-            progress.device in (device, None) and not progress.is_empty and not progress.retry_at
+            progress.device in (device, None)
+            and not progress.is_empty
+            and not progress.retry_at
+            and (not inodes or progress.usage is None or progress.usage[1] > 1)
             for progress in volumes
         )
 
@@ -181,6 +187,8 @@ class Trash:
             if missing_bytes <= 0 and missing_inodes <= 0:
                 break
             size, inodes = self._usage(trashed)
+            if missing_bytes <= 0 and inodes <= 1:
+                continue  # a disk image is one file
             missing_bytes, missing_inodes = missing_bytes - size, missing_inodes - inodes
             victims.append(trashed)
         return victims
@@ -222,6 +230,10 @@ class Trash:
         message = f"Volume {trashed.name} of the deleted claim {trashed.claim or '(none)'} {text}"
         log.warning("%s", message)
         self._events.node(reason, message, warning=True)
+        claim = trashed.spec.volume["spec"].get("claimRef") or {}
+        namespace = self._namespaces.get(claim.get("namespace", ""))
+        if namespace is not None and namespace.uid == trashed.spec.namespace_uid and {"kind", "uid"} <= claim.keys():
+            self._events.about(claim, reason, message, warning=True)  # its users cannot read the node's events
 
 
 def _waiting_reservation(device: int, volume: PersistentVolume) -> int:

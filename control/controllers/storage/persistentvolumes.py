@@ -42,7 +42,7 @@ from control.scheduler.volumes import requested_size, size, unfit, waits
 from control.views import Pod
 from steersman import ApiError
 from steersman._shared.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
-from steersman._shared.trash import NAMESPACE_UID, SETTINGS_NAMESPACE, TrashedVolume, period_of
+from steersman._shared.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TrashedVolume, period_of
 from steersman.clock import rfc3339
 from steersman.references import claim_names
 from steersman.types import Namespace, Node, core
@@ -66,7 +66,7 @@ class View:
     Attributes:
         claim, volume: the one to decide about, and the other one, if it has one.
         volumes: all of them, where a claim has none yet.
-        storage_class: of a claim that has no volume yet.
+        storage_class: of the volume, or of a claim that has no volume yet.
         waits: whether that class waits for a pod, which has got no node yet.
         placed: the node of a pod that names the claim and was put there without the scheduler.
         default_class: the one that a claim without any gets.
@@ -251,9 +251,7 @@ def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) 
         phase = "Failed" if _needs_manual_reclaim(volume) else "Released"
     else:
         phase = "Bound" if claim.spec.volume_name == volume.name else volume.status.phase or "Available"
-    if view.namespace_uid:  # the namespace may be gone by the time that the volume goes to the trash
-        owner = {"metadata": {"annotations": {NAMESPACE_UID: view.namespace_uid}}}
-        plan.add(Patch(PersistentVolume, volume.name, owner, uid=volume.uid))
+    _record_for_trash(volume, view, plan)
     if volume.deleting:
         if phase != "Bound" and view.disposal is not None:
             move_to_trash(volume, view.disposal, now, plan)
@@ -265,6 +263,17 @@ def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) 
         _set_phase(volume, phase, now, plan)
     elif phase == "Released" and is_local(volume) and volume.spec.persistent_volume_reclaim_policy == "Delete":
         plan.add(Delete(PersistentVolume, volume.name, uid=volume.uid), f"the claim of {volume.name} has been deleted")
+
+
+def _record_for_trash(volume: PersistentVolume, view: View, plan: Plan) -> None:
+    """Copy what the trash needs from the namespace and the class, which may be deleted together with the claim."""
+    annotations: dict[str, str | None] = {NAMESPACE_UID: view.namespace_uid} if view.namespace_uid else {}
+    if view.storage_class is not None and is_local(volume):
+        period = view.storage_class.metadata.annotations.get(PERIOD)
+        if period != volume.metadata.annotations.get(CLASS_PERIOD):
+            annotations[CLASS_PERIOD] = period
+    if annotations:
+        plan.add(Patch(PersistentVolume, volume.name, {"metadata": {"annotations": annotations}}, uid=volume.uid))
 
 
 def _needs_manual_reclaim(volume: PersistentVolume) -> bool:
@@ -359,6 +368,9 @@ class PersistentVolumeController(Controller[Key, View]):
                         )
 
         def class_changed(_old: StorageClass | None, new: StorageClass | None) -> None:
+            for volume in self._volumes.list():
+                if new is not None and volume.spec.storage_class_name == new.name:
+                    enqueue(("", volume.name), self._classes.change_revision)
             for claim in self._claims.list():
                 if new is not None and not claim.spec.volume_name and claim.spec.storage_class_name in ("", new.name):
                     enqueue((claim.namespace, claim.name), self._classes.change_revision)
@@ -395,6 +407,7 @@ class PersistentVolumeController(Controller[Key, View]):
                 claim,
                 volume,
                 node=self._nodes.get("", node_of(volume)),
+                storage_class=self._classes.get("", volume.spec.storage_class_name),
                 of_claim=False,
                 namespace_uid=await self._unrecorded_namespace(volume, claim),
                 disposal=await self._disposal(volume),

@@ -238,8 +238,8 @@ class TrashController(Controller[str, View]):
         return View(trashed, None, requests, self._eraser(trashed), self._remaining_s(trashed))
 
     def _eraser(self, trashed: TrashedVolume) -> str:
-        """The volume's own node. Any Ready node can replace the node of a shared volume."""
-        own = self._nodes.get("", trashed.spec.node)
+        """The volume's own node. While the node of a shared volume is down, any Ready node stands in."""
+        own = self._nodes.get("", local.node_of(trashed.volume))
         if own is not None and (own.ready or not trashed.is_shared):
             return own.name
         return min((node.name for node in self._nodes.list() if node.ready and trashed.is_shared), default="")

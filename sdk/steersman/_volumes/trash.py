@@ -5,7 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from steersman._shared.durations import parse_duration
-from steersman._shared.trash import ERASING, PERIOD, RESTORING, SETTINGS_NAMESPACE, TrashedVolume, restore_problem
+from steersman._shared.trash import (
+    ERASING,
+    GONE_HINT,
+    PERIOD,
+    RESTORED_CLAIM,
+    RESTORING,
+    SETTINGS_NAMESPACE,
+    TrashedVolume,
+    restore_problem,
+)
 from steersman._volumes.listing import Volume, list_trash
 from steersman._volumes.recovery import CLAIMS, VolumeError, get_or_none, matching, until
 from steersman.client import AsyncClient
@@ -19,9 +28,7 @@ def select(volumes: Iterable[Volume], name: str, namespace: str) -> Volume:
     matches = matching(volumes, name, namespace)
     if not matches:
         claim = name if "/" in name else f"{namespace}/{name}"
-        raise VolumeError(
-            f'the trash has no volume named "{name}", and none of the claim {claim}; see `steer volume list`'
-        )
+        raise VolumeError(f'the trash has no volume named "{name}", and none of the claim {claim}. {GONE_HINT}')
     if len(matches) > 1:
         choices = "".join(
             f"\n  {volume.name}  {volume.status}  {volume.node}  {volume.to_dict().get('deleted', '')}"
@@ -29,6 +36,28 @@ def select(volumes: Iterable[Volume], name: str, namespace: str) -> Volume:
         )
         raise VolumeError(f'"{name}" matches several volumes. Specify the name of one:{choices}')
     return matches[0]
+
+
+async def check_no_live_claim(client: AsyncClient, name: str, namespace: str) -> None:
+    """Raises VolumeError if the name of a trashed volume's claim also means an existing claim."""
+    prefix, _, claim = name.rpartition("/")
+    if await get_or_none(client, CLAIMS, claim, prefix or namespace) is not None:
+        raise VolumeError(
+            f'"{name}" is both an existing claim and a deleted claim. To erase the data of the deleted claim, specify '
+            "its volume's name from `steer volume list`"
+        )
+
+
+async def already_restored(client: AsyncClient, name: str, namespace: str, claim_name: str) -> Volume | None:
+    """The result of an earlier `restore` with these arguments. An empty replacement of the claim does not count."""
+    for claim in await client.list(PersistentVolumeClaim, namespace):
+        origin = claim.metadata.annotations.get(RESTORED_CLAIM)
+        if origin is None or claim.status.phase != "Bound" or claim.deleting:
+            continue
+        is_source = name == claim.spec.volume_name or origin in (name, f"{namespace}/{name}")
+        if is_source and claim.name == (claim_name or origin.rpartition("/")[2]):
+            return Volume(claim.spec.volume_name, claim.status.phase, "", "", claim.key)
+    return None
 
 
 async def restore(client: AsyncClient, volume: Volume, namespace: str, claim_name: str) -> str:
@@ -51,7 +80,7 @@ async def restore(client: AsyncClient, volume: Volume, namespace: str, claim_nam
     if existing is None:
         request = {field: spec.get(field, "") for field in ("accessModes", "storageClassName", "volumeMode")}
         request |= {"volumeName": volume.name, "resources": {"requests": spec["capacity"]}}
-        metadata = {"name": claim_name, "namespace": target.name}
+        metadata = {"name": claim_name, "namespace": target.name, "annotations": {RESTORED_CLAIM: volume.claim}}
         await client.create(
             {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": request}
         )

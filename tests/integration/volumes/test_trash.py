@@ -38,11 +38,13 @@ class Host:
         self.trashed: dict[str, TrashedVolume] = {}
         self.volumes: dict[str, PersistentVolume] = {}
         self.connected, self.events, self.clock = True, Mock(), ManualClock()
+        self.least_inodes = 0
         self.trash = Trash(
             self.trashed,
             self.volumes,
+            {},
             self.notes,
-            lambda _: (THRESHOLD, 0),
+            lambda _: (THRESHOLD, self.least_inodes),
             self.receive,
             self.events,
             in_thread,
@@ -51,7 +53,7 @@ class Host:
         )
 
     async def sleep(self, seconds: float) -> None:
-        self.clock.advance(seconds / 10)
+        self.clock.advance(seconds / 50)
         await asyncio.sleep(seconds / 100)
 
     def receive(self, message: node_pb2.AgentMessage) -> None:
@@ -167,8 +169,15 @@ async def test_shared_data_is_not_erased_without_the_control_plane(host: Host) -
 async def test_evictions_wait_until_the_trash_is_empty(host: Host) -> None:
     host.trashed["pvc-1"] = host.deleted("pvc-1")
     host.leave_free(0)
-    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev), "evictions may begin")
+    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=False), "evictions may begin")
     assert host.names() == []
+
+
+async def test_a_shortage_of_inodes_spares_disk_images(host: Host) -> None:
+    host.trashed |= {"pvc-1": host.deleted("pvc-1", "block"), "pvc-2": host.deleted("pvc-2")}
+    host.least_inodes = 1 << 40
+    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=True), "evictions may begin")
+    assert host.names() == ["pvc-1.img"]
 
 
 async def test_a_reservation_gets_space_unless_it_can_never_fit(host: Host) -> None:

@@ -80,8 +80,12 @@ async def test_a_deleted_volume_comes_back_only_for_a_claim_that_names_it(world:
     (trashed,) = await listing.list_trash(world.client)
     with pytest.raises(VolumeError, match="already exists"):
         await trash.restore(world.client, trashed, "", "")
+    with pytest.raises(VolumeError, match="both an existing claim"):
+        await trash.check_no_live_claim(world.client, "data", "shop")
 
     assert await finish(world, trash.restore(world.client, trashed, "", "old")) == "shop/old"
+    assert await trash.already_restored(world.client, "data", "shop", "old")
+    assert not await trash.already_restored(world.client, "data", "shop", "")
 
     after = await world.client.get(VOLUMES, name)
     assert after["spec"] | {"claimRef": None} == before["spec"] | {"claimRef": None}
@@ -94,9 +98,12 @@ async def test_a_deleted_volume_comes_back_only_for_a_claim_that_names_it(world:
 )
 async def test_a_class_overrides_the_period(world: Any, of_cluster: str, of_class: str, expected: list[str]) -> None:
     await bound_volume(world, of_cluster)
-    with pytest.raises(ApiError, match="such as 72h"):
-        await world.client.patch("storageclasses", "local", {"metadata": {"annotations": {PERIOD: "3d"}}})
+    for malformed in ("3d", "-1h", "99999999h"):
+        with pytest.raises(ApiError, match="such as 72h"):
+            await world.client.patch("storageclasses", "local", {"metadata": {"annotations": {PERIOD: malformed}}})
     await world.client.patch("storageclasses", "local", {"metadata": {"annotations": {PERIOD: of_class}}})
+    await world.fixpoint()
+    await delete(world, "storageclasses", "local")  # as `helm uninstall` may
     await delete(world)
     assert await states(world) == expected
     assert not list(await world.client.list(VOLUMES))

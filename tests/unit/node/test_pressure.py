@@ -34,7 +34,7 @@ class Disk:
         usage = PodUsage(node.host, Host(), self)
         options = PressureSettings(**({"hard": thresholds("nodefs.available<10%")} | options))
         manager = EvictionManager(
-            options, node.host, node.workers, self, usage, self.remove_images, lambda: None, lambda _: self.has_trash
+            options, node.host, node.workers, self, usage, self.remove_images, lambda: None, lambda *_: self.has_trash
         )
         node.tasks.append(asyncio.ensure_future(manager.run()))
 

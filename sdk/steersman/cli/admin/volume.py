@@ -173,14 +173,21 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
     """
 
     async def work(client: AsyncClient) -> tuple[Volume, str]:
-        selected = trash.select(await list_trash(client, session.namespace), name, session.namespace)
+        trashed = await list_trash(client, session.namespace)
+        if not recovery.matching(trashed, name, session.namespace):
+            namespace = (
+                session.namespace if session.explicit_namespace else name.rpartition("/")[0] or session.namespace
+            )
+            if done := await trash.already_restored(client, name, namespace, claim):
+                return done, done.claim
+        selected = trash.select(trashed, name, session.namespace)
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
         if problem := await trash.node_problem(client, selected):
             print_warnings([f"{problem}, so pods cannot use the data until that node is back"])
         return selected, key
 
     selected, key = _run(session, work)
-    text = f"volume/{selected.name} restored as claim {key}"
+    text = f"volume/{selected.name} {'restored' if selected.trashed else 'is already restored'} as claim {key}"
     _report(output, text, volume=selected.name, claim=key, node=selected.node)
 
 
@@ -225,6 +232,7 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
     """
     listing = _visible_listing(session, node)
     if recovery.matching(listing.trash, name, session.namespace):
+        _run(session, lambda client: trash.check_no_live_claim(client, name, session.namespace))
         unclaimed = [entry for entry in listing.volumes if entry.status in recovery.UNCLAIMED]
         try:
             selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
