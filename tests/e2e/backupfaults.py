@@ -123,6 +123,21 @@ def test_an_interrupted_restore_leaves_one_volume_with_the_data(
     assert interrupt_each_step(prepare)
 
 
+def test_a_restore_never_overwrites_the_trash(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    volume, flags = start_database(lab, namespace), repository_flags(tmp_path)
+    lab.steer("backup", "create", *flags)
+    spec = lab.client.get("pvc", "data-db-0", namespace)["spec"] | {"resources": {"requests": {"storage": "1Mi"}}}
+    lab.steer("delete", "-n", namespace, "statefulset/db", "pvc/data-db-0")
+    eventually(lambda: volume not in str(lab.client.list("pv").items), "the volume is in the trash")
+    too_small = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data-db-0"}, "spec": spec}
+    lab.apply(too_small, namespace=namespace)
+    restore = ("backup", "restore", "--claim", f"{namespace}/data-db-0", "--overwrite", *flags)
+    assert "in the trash" in lab.run(*restore).stderr
+    lab.steer("delete", "-n", namespace, "pvc/data-db-0")
+    lab.steer(*restore)
+    assert lab.client.get("trashedvolumes", volume)
+
+
 def test_the_data_of_a_lost_node_comes_from_the_last_backup_that_has_it(
     lab: Lab, namespace: str, tmp_path: Path
 ) -> None:

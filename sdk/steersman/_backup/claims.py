@@ -18,6 +18,7 @@ from steersman._backup.catalog import Backup, SavedVolume
 from steersman._backup.restic import BackupError
 from steersman._backup.selection import label, of_kind
 from steersman._shared import localvolumes as local
+from steersman._shared import trash
 from steersman._volumes import placement, recovery, replacement, transfer
 from steersman._volumes.listing import MISSING, ORPHANED, Volume, compare, list_volumes
 from steersman._volumes.recovery import CLAIMS, VOLUMES
@@ -181,8 +182,14 @@ class VolumeRestorer:
         return node
 
     async def _create_volume(self, saved: SavedVolume, claim: Document, *, is_own_copy: bool) -> str:
+        name = claim["spec"]["volumeName"]
+        if not is_own_copy and await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name):
+            raise BackupError(
+                f"the claim names the volume {name}, which is in the trash and may have newer data than the backup: see "
+                "`steer volume list`. To use the backup instead, delete the claim and repeat the command"
+            )
         node = await self._node_for(saved)
-        volume = _new_volume(self._saved_document(saved), claim["spec"]["volumeName"], claim, node)
+        volume = _new_volume(self._saved_document(saved), name, claim, node)
         await self.client.create(volume, dry_run=True)
         try:
             volume["metadata"]["annotations"][local.LAYOUT] = await self._send(
@@ -210,7 +217,9 @@ def _new_volume(saved: Document, name: str, claim: Document, node: Node) -> Docu
     }
     if source == "local":
         spec["nodeAffinity"] = recovery.affinity(node)
-    annotations = {key: value for key, value in saved["metadata"]["annotations"].items() if key == local.SIZE}
+    annotations = {
+        key: value for key, value in saved["metadata"]["annotations"].items() if key in (local.SIZE, trash.PERIOD)
+    }
     annotations |= {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: node.name}
     metadata = {
         "name": name,

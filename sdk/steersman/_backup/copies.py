@@ -82,7 +82,8 @@ class NamespaceCopy:
             changes.append("is suspended, so that its work is not done twice. To run it, set spec.suspend to false")
         if not kind:
             changes.append(
-                "is a custom resource: check that it names nothing outside the cluster that the original uses"
+                "is a custom resource. If it names something outside the cluster that the original uses, its operator may "
+                "change that, or delete it with the copy"
             )
         if not objects.is_history(saved):
             self.warnings += [f"{objects.display_name(document)} {change}" for change in changes]
@@ -123,6 +124,8 @@ class NamespaceCopy:
                 spec.pop("externalIPs", None)
                 spec.pop("loadBalancerIP", None)
                 document = objects.without_addresses(document)
+            case "Endpoints" | "EndpointSlice":
+                changes.append("has fixed addresses, so it sends traffic to the same backends as the original")
             case "PersistentVolumeClaim" if volume := spec.pop("volumeName", ""):
                 if volume not in self._provisioned:  # without a name, the claim could bind to the original's volume
                     spec["volumeName"] = f"{volume}-{self._target}"

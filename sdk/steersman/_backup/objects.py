@@ -90,7 +90,8 @@ def core_kind(document: Document) -> str:
 def _is_transient(document: Document) -> bool:
     metadata, kind, status = document["metadata"], core_kind(document), document.get("status") or {}
     if kind == "PersistentVolumeClaim":  # a claim that is being deleted can be in use for long, so it is restored
-        return any(owner["kind"] == "Pod" for owner in metadata.get("ownerReferences", ()))  # an ephemeral volume
+        owner = controller_of(document)
+        return owner.get("kind") == "Pod" and metadata["name"].startswith(f"{owner['name']}-")  # an ephemeral volume
     if metadata.get("deletionTimestamp"):
         return True
     if is_finished_job(document):  # if it were missing, the tool that created it would run it again

@@ -61,7 +61,7 @@ class ObjectWriter:
             current = await self._patch(current, objects.first_version(saved))
         if not (created or FIELD_MANAGER in _managers(current)):
             return False
-        if objects.is_finished_job(saved):
+        if objects.is_finished_job(saved):  # members of version 0.3.0 cannot create a Job that is already finished
             if not objects.is_finished_job(current):
                 await self._patch(current, {"status": saved["status"]}, "status")
         elif with_status and saved.get("status") and (created or not _managers(current, "status")):

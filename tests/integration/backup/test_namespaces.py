@@ -22,6 +22,7 @@ from steersman import Client
 from steersman.types import Job
 from tests.integration.api.conftest import ControlPlane, control  # noqa: F401 - a fixture
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
+from tests.kubectl import versions
 from tests.patience import wait_until
 from tests.restic import create_repository
 
@@ -117,7 +118,9 @@ class Cluster:
     def program(self, command: str, stdin: str = "") -> str:
         """Run kubectl or Helm. Without `helm` on the PATH, `steer package` runs Helm's library."""
         words = command.split()
-        if words[0] == "helm" and not shutil.which("helm"):
+        if words[0] == "kubectl":
+            words[0] = versions.chosen("")[-1].path
+        elif not shutil.which("helm"):
             words[:1] = [str(Path(sys.executable).with_name("steer")), "package"]
         result = subprocess.run(
             words, input=stdin, env=os.environ | self.env, capture_output=True, text=True, check=False
@@ -274,4 +277,4 @@ def test_an_interrupted_restore_can_be_repeated(cluster: Cluster) -> None:
         cluster.delete_namespace("shop")
         yield Scenario(["backup", "restore", "-n", "shop"], state, env=cluster.env)
 
-    assert interrupt_each_step(prepare, sample=2)
+    assert interrupt_each_step(prepare, sample=1)

@@ -62,6 +62,12 @@ def test_a_claim_that_was_being_deleted_is_restored_and_dependents_come_before_t
     assert names == ["dependent", "in-use", "old"]
 
 
+def test_of_the_claims_that_a_pod_owns_only_those_of_ephemeral_volumes_are_left_out() -> None:
+    owned = {"ownerReferences": [{"kind": "Pod", "name": "db-1", "uid": "pod", "controller": True}]}
+    claims = [saved("PersistentVolumeClaim", name, metadata=owned) for name in ("data-db-1", "db-1-scratch")]
+    assert objects.restorable(claims, "shop") == claims[:1]
+
+
 def test_a_service_whose_addresses_are_taken_gets_new_ones_and_a_headless_one_stays_headless() -> None:
     spec = {
         "clusterIP": "10.96.0.9",
