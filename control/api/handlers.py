@@ -39,6 +39,7 @@ from control.registry.kinds.core import BINDINGS
 from control.registry.kinds.events import COMPONENT_STATUSES
 from control.timeslice import TimeSlice
 from steersman.errors import ApiError, bad_request
+from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
 BATCH_LIMIT = 1_000  # writes in one batch: about 3 MiB of log at most, and a bounded stay in the event loop
@@ -185,12 +186,16 @@ class Handlers:
         return response
 
     async def undo(
-        self, request: pb.UndoRequest, caller: Caller, write: undo_writer.Write | None = None
+        self,
+        request: pb.UndoRequest,
+        caller: Caller,
+        write: undo_writer.Write | None = None,
+        timeout_s: float | None = None,
     ) -> pb.UndoResponse:
         """Take a change back. `write` carries writes to the leader; None: that is this member."""
         audited = partial(audited_batch, write or partial(self.batch, caller=caller), caller, self.context.registry)
         call = undoing.UndoCall(self.context, self.reasons, self.simulations, caller)
-        return pb.UndoResponse(json=(await call.run(request, audited)).encode())
+        return pb.UndoResponse(json=(await call.run(request, audited, timeout_s or DEFAULT_TIMEOUT_S)).encode())
 
     async def batch(self, request: pb.BatchRequest, caller: Caller) -> pb.BatchResponse:
         """Carry out many independent writes; each has its own outcome."""

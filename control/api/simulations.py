@@ -39,7 +39,6 @@ from steersman.v1 import simulation_pb2 as pb
 HANDOVER_S: Final = 0.5  # a client's next simulation can arrive before the cancellation of its previous one
 RESPONSE_TIMEOUT_S: Final = 60.0  # for one answer
 LIFETIME_S: Final = 300.0  # for all answers together, including the caller's own pauses
-UNDO_TIMEOUT_S: Final = 20.0  # including the wait for a slot; leaves time for the writes before a client gives up
 CPU_LIMIT_S: Final = 120  # that a process may compute
 MEMORY: Final = 1 << 30  # bytes that it may take, and
 MEMORY_PER_BYTE: Final = 12  # so many times what is stored: views, indexes and a second state beside the copy
@@ -99,11 +98,11 @@ class Simulations:
                 answer = await self._bounded(process, process.ask, request.SerializeToString())
                 await send(pb.SimulationResponse.FromString(answer))
 
-    async def forecast_undo(self, caller: Caller, plan: Sequence[Inverse]) -> UndoForecast:
+    async def forecast_undo(self, caller: Caller, plan: Sequence[Inverse], timeout_s: float) -> UndoForecast:
         """Try the plan of an undo, as soon as a slot is free."""
-        failure = f"the simulation did not finish within {UNDO_TIMEOUT_S:g} s"
+        failure = f"the simulation did not finish within {timeout_s:.0f} s"
         with suppress(TimeoutError):
-            async with asyncio.timeout(UNDO_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 while True:
                     try:
                         async with self._session(caller, plan) as (_, answer):

@@ -495,6 +495,7 @@ steersman.v1.MomentResponse.at: 2 string
 steersman.v1.MomentResponse.oldest_revision: 4 int64
 steersman.v1.MomentResponse.oldest_time: 5 string
 steersman.v1.MomentResponse.revision: 1 int64
+steersman.v1.MomentResponse.simulates_undo: 6 bool
 steersman.v1.MomentResponse.time: 3 string
 steersman.v1.NodeBootstrap/Join: steersman.v1.JoinRequest -> steersman.v1.JoinResponse
 steersman.v1.NodeBootstrap/PrepareJoin: steersman.v1.PrepareJoinRequest -> steersman.v1.PrepareJoinResponse

@@ -168,7 +168,7 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
                 handler = self._handlers.batch
                 return await self._link.call("Objects", "Batch", batch, caller, handler, context.time_remaining())
 
-            return await self._handlers.undo(message, caller, write)
+            return await self._handlers.undo(message, caller, write, context.time_remaining())
 
         return await self._unary("Undo", context, undo, request)
 

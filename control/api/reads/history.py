@@ -35,6 +35,7 @@ class HistoryReader:
         return pb.MomentResponse(
             revision=found.revision,
             at=found.text,
+            simulates_undo=True,
             time=rfc3339_micro(found.time) if found.time is not None else "",
             oldest_revision=kept.oldest,
             oldest_time=_oldest_time(kept),

@@ -84,7 +84,7 @@ class ReasonRoutes:
             confirm=parameters.get("confirm", ""),
             partial=parameters.get("partial") == "true",
         )
-        return _document((await handlers.undo(request, caller, write)).json)
+        return _document((await handlers.undo(request, caller, write, timeout(parameters))).json)
 
 
 def _place(rest: str) -> RequestInfo:

@@ -29,6 +29,7 @@ from steersman.errors import ApiError, not_found
 from steersman.undoing import CONFIRM_ALL, Loss, Undoing
 from steersman.v1 import objects_pb2 as pb
 
+FORECAST_SHARE: Final = 2 / 3  # of the request's timeout; the rest is for the writes
 # Clients that do not know `Undoing.confirmation` show this conflict.
 UNCONFIRMED: Final = "the undo may delete data or other objects, and needs confirmation: `steer undo --yes`"
 
@@ -43,7 +44,7 @@ class UndoCall:
         self._caller = caller
         self._loop = asyncio.get_running_loop()
 
-    async def run(self, request: pb.UndoRequest, write: Write) -> Undoing:
+    async def run(self, request: pb.UndoRequest, write: Write, timeout_s: float) -> Undoing:
         """Undo the change, or report why not. Raises ApiError."""
         reasons = self._reasons
         change = await self._change(request.change, request.started_at)
@@ -61,7 +62,7 @@ class UndoCall:
         result = Undoing(revision=change.revision, actor=change.actor, time=rfc3339(change.time))
         plan = await replan()
         if may_proceed(plan) and (simulated := _writable(plan)):
-            forecast = await self._simulations.forecast_undo(self._caller, plan)
+            forecast = await self._simulations.forecast_undo(self._caller, plan, timeout_s * FORECAST_SHARE)
             plan = [_with_forecast(entry, forecast, simulated) for entry in await replan()]
             if may_proceed(plan):
                 result = await self._with_losses(result, change, plan, forecast)

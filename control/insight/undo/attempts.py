@@ -12,18 +12,25 @@ from control.insight.undo.plan import Inverse
 from control.insight.undo.timeline import change_undone_by, is_terminating, timeline_of
 from control.insight.why.story import is_person
 from control.insight.why.view import View
+from steersman.errors import ApiError
 
 Planner = Callable[[View, Change, Change | None], Sequence[Inverse]]
 
 
 def last_change(view: View, key: str, plan: Planner, started_at: int) -> int:
-    """A revision of an object's last change; 0 if there is none.
+    """A revision of an object's last change; 0 if there is none. Raises ApiError.
 
     An interrupted undo stands for the change that it was undoing, so that the same command continues it. So does
     a finished undo after the revision `started_at`, at which the client began an attempt whose result it never got.
     """
     revision = _last_write(view, key)
     last = changes.change(view, revision)
+    written = view.written(revision)
+    # A cleaner's write can cite an unrelated change as its cause.
+    if last and written and is_cleaner(written.cause.actor) and all(e.key != key for e in plan(view, last, None)):
+        raise ApiError(
+            "NotFound", "cannot tell which change deleted this object: specify a revision from `steer history`"
+        )
     original = changes.change(view, change_undone_by(last.actor)) if last else None
     if original is None or not (0 < started_at < revision or interrupted_attempt(view, original, plan) == last):
         return revision

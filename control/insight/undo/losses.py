@@ -59,11 +59,17 @@ def confirmation_of(change: Change, plan: Sequence[Inverse], doomed: Sequence[Do
 def _may_delete(entry: Inverse) -> bool:
     """Whether an entry can lead to deletions. The others may proceed without a forecast."""
     step = entry.step
-    if step.action != "change":
+    if step.action in ("delete", "none"):
         return step.action == "delete"
-    return step.object.kind in ("StatefulSet", "Node", "Pod", "Job") or any(
-        path.startswith(("metadata.ownerReferences", "metadata.finalizers")) for path in step.fields
-    )
+    return step.object.kind in (
+        "StatefulSet",
+        "ReplicaSet",
+        "ReplicationController",
+        "Node",
+        "Pod",
+        "Job",
+        "CronJob",
+    ) or any(path.startswith(("metadata.ownerReferences", "metadata.finalizers")) for path in step.fields)
 
 
 def _reclaimed(view: View, plan: Sequence[Inverse]) -> Iterator[str]:

@@ -35,7 +35,7 @@ from control.insight.why.view import View
 from control.registry import copy
 from control.registry.kinds.batch import as_finished
 from control.registry.strategy import FOREGROUND, ORPHAN
-from steersman._backup.objects import creatable
+from steersman._backup.objects import first_version
 from steersman.undoing import Step
 
 TRASH: Final = "trashedvolumes.storage.steersman.io"
@@ -282,7 +282,7 @@ def _creatable(timeline: Timeline, saved: Document) -> Document:
     resource = timeline.resource.qualified
     document = copy(fields.user_fields(timeline.resource, saved))
     if resource in ("pods", JOBS, "secrets"):
-        document = creatable(saved, timeline.namespace)
+        document = first_version(saved)
     metadata = document["metadata"]
     metadata |= {key: value for key, value in saved["metadata"].items() if key in ("name", "namespace", "generateName")}
     metadata["finalizers"] = [f for f in saved["metadata"].get("finalizers", ()) if f not in (ORPHAN, FOREGROUND)]
@@ -293,8 +293,6 @@ def _creatable(timeline: Timeline, saved: Document) -> Document:
         document["spec"].get("claimRef", {}).pop("uid", None)
     elif resource == JOBS:
         as_finished(document, saved.get("status", {}))
-    elif resource == "pods" and "f:nodeName" in str(saved["metadata"].get("managedFields")):
-        document["spec"]["nodeName"] = saved["spec"].get("nodeName", "")  # its author chose the node
     return document
 
 

@@ -7,7 +7,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from control.api import simulations
-from steersman import ApiError
+from control.controllers.cleanup import garbagecollector
+from steersman import ApiError, AsyncClient
 from steersman.undoing import Undoing
 from tests.sim.undo.world import CLAIM, POD, World, definition, job, manifest, named, simulated, workload
 
@@ -167,3 +168,13 @@ async def test_an_edit_of_one_of_our_annotations_is_the_last_change(world: World
     await world.apply(workload("Deployment", "web"))
     change = await world.patch("deployments", "web", {"metadata": {"annotations": {"steersman.io/rollback": "true"}}})
     assert (await world.undo(named("deployments", "default/web"))).revision == change
+
+
+@simulated
+async def test_a_deletion_that_cites_an_unrelated_change_does_not_select_that_change(world: World) -> None:
+    await world.apply(manifest("Secret", "a"))
+    unrelated = await world.apply(manifest("ConfigMap", "b"), user="bob")
+    collector = AsyncClient(world.cluster.client.transport, actor=garbagecollector.NAME)
+    await collector.delete("secrets", "a", "default", cause=unrelated)
+    with pytest.raises(ApiError, match="cannot tell which change deleted"):
+        await world.undo(named("secrets", "default/a"))

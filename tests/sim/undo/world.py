@@ -82,7 +82,7 @@ class World:
         self.cluster = SimulatedCluster(clock=clock, settings=SETTINGS, without=TIME_DRIVEN_CONTROLLERS)
         self.cluster.handlers.simulations.forecast_undo = self._forecast_undo
 
-    async def _forecast_undo(self, user: Caller, plan: Sequence[Any]) -> Any:
+    async def _forecast_undo(self, user: Caller, plan: Sequence[Any], _timeout_s: float) -> Any:
         """The real simulation, without the second that its process needs to start."""
         now, revision = self.cluster.clock.now(), self.cluster.store.revision
         start = Start(user, now, revision, SETTINGS, seed=revision, undo=tuple(plan))

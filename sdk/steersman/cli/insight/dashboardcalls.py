@@ -22,6 +22,7 @@ from steersman.cli.common.errors import message_of
 from steersman.cli.common.onechange import CommandTransport
 from steersman.cli.common.session import Document, Session
 from steersman.cli.insight.dashboardactions import Action
+from steersman.cli.insight.undo import with_time_to_simulate
 from steersman.cli.insight.whatif import forecast_rows
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -89,9 +90,12 @@ class DashboardCalls:
             return outcome | {"revision": client.transport.first_revision}
 
     async def _undo(self, undo: _Undo) -> Document:
-        async with self._session.connect() as client:
+        session = with_time_to_simulate(self._session)
+        async with session.connect() as client:
             change = pb.ChangeName(revision=undo.revision)
-            return (await client.undo(change, dry_run=undo.dry_run, confirm=undo.confirm)).to_dict()
+            return (
+                await client.undo(change, dry_run=undo.dry_run, confirm=undo.confirm, timeout=session.timeout)
+            ).to_dict()
 
     async def _list(self, listing: _Listing) -> Any:
         """Run the command in a process of its own, because it blocks and prints its result."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import json
 import sys
@@ -10,16 +11,21 @@ from pathlib import Path
 from typing import Final
 
 import click
+import msgspec
 
 from steersman import config as configuration
 from steersman.cli.common.output import format_option, print_line, print_warnings, printable
 from steersman.cli.common.session import Session, label_of
 from steersman.cli.insight.changes import change_named
 from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.types.core import ObjectReference
 from steersman.undoing import CONFIRM_ALL, Undoing
 from steersman.v1 import objects_pb2 as pb
 
+TIMEOUT_S: Final = 90.0
+OLD_MEMBER: Final = "the member runs an older version, which does not simulate it"
 ACTION_TEXTS: Final = {
     "change": "reverted",
     "create": "recreated",
@@ -55,12 +61,18 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
       steer undo deploy/web
       steer undo 812 --dry-run
     """
+    session = with_time_to_simulate(session)
     marker = _marker(session, what)
 
     def request(confirm: str, revision: int = 0) -> Undoing:
         async def work(client: AsyncClient) -> Undoing:
             change = pb.ChangeName(revision=revision) if revision else await change_named(session, client, what)
-            started_at = 0 if dry_run or change.revision else _started_at(marker, (await client.moment()).revision)
+            moment = await client.moment()
+            if not (moment.simulates_undo or confirm or dry_run):
+                plan = await client.undo(change, dry_run=True)
+                if any(step.action == "delete" for step in plan.steps) and not _has_conflicts(plan):
+                    return msgspec.structs.replace(plan, confirmation=CONFIRM_ALL, forecast_error=OLD_MEMBER)
+            started_at = 0 if dry_run or what[0].isdecimal() else _started_at(marker, moment.revision)
             return await client.undo(
                 change,
                 dry_run=dry_run,
@@ -70,10 +82,18 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
                 started_at=started_at,
             )
 
-        return session.run(work)
+        try:
+            return session.run(work)
+        except ApiError as error:
+            if error.reason in ("NotFound", "Forbidden", "BadRequest"):  # nothing was written
+                _remove(marker)
+            raise
 
     result = request(CONFIRM_ALL if yes else "")
     while result.confirmation and not dry_run:
+        _remove(marker)
+        for step in result.steps:
+            click.echo(printable(f"{_label(step.object)} would be {ACTION_TEXTS[step.action]}"), err=True)
         _print_losses(result, "would delete")
         if not (sys.stdin.isatty() and click.confirm("Undo the change?", err=True)):
             break
@@ -92,12 +112,24 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
         elif result.done:
             click.echo("nothing to undo: the objects are as before, or their controller recreates them")
     if not dry_run:
-        with suppress(OSError):
-            marker.unlink()
+        _remove(marker)
     if result.done or (dry_run and not any(step.conflicts or step.error for step in result.steps)):
         return 0
     click.echo(f"error: change {result.revision} {_failure(result, dry_run=dry_run)}", err=True)
     return 1
+
+
+def with_time_to_simulate(session: Session) -> Session:
+    """A session with a longer default timeout."""
+    session = copy.copy(session)
+    if session.timeout == DEFAULT_TIMEOUT_S:
+        session.timeout = TIMEOUT_S
+    return session
+
+
+def _remove(marker: Path) -> None:
+    with suppress(OSError):
+        marker.unlink()
 
 
 def _marker(session: Session, what: tuple[str, ...]) -> Path:
