@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import subprocess
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -154,23 +152,11 @@ async def test_only_an_administrator_with_the_right_password_sets_a_schedule(sch
     for call in (scheduled.set("alice"), scheduled.call("Run", "alice"), scheduled.call("Delete", "alice")):
         with pytest.raises(ApiError, match="cannot export"):
             await call
+    await rest.get("/metrics")
+    assert scheduled.cluster.members[0]._backup_schedule._scheduler.cache_info().currsize == 0, "it is not loaded yet"
     with pytest.raises(ApiError, match="control-1 cannot make backups: wrong password"):
         await scheduled.set(password="wrong")
     async with scheduled.client() as client:
         with pytest.raises(ApiError, match="only members"):
             await client.transport.unary("Cluster", "CheckBackupRepository", pb.BackupJob())
         assert await doctor(client, CLOCK) == []
-
-
-def test_a_member_without_a_schedule_imports_no_backup_code(tmp_path: Path) -> None:
-    program = f"""
-import asyncio, pathlib, sys
-from tests.integration.served import Cluster
-async def main():
-    async with Cluster(pathlib.Path({str(tmp_path)!r}), 1) as cluster:
-        await cluster.rest().get("/metrics")
-        await cluster.members[0].client.problems()
-asyncio.run(main())
-print([name for name in sys.modules if "backupschedule" in name or "restic" in name])
-"""
-    assert subprocess.check_output([sys.executable, "-c", program], text=True, cwd=Path(__file__).parents[3]) == "[]\n"
