@@ -15,6 +15,7 @@ import msgspec
 from control.insight.why.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
+from steersman._shared.backups import SCHEDULE_USER
 from steersman.answers import Finding
 from steersman.changes import ABSENT, Change, changes
 from steersman.clock import rfc3339
@@ -53,7 +54,7 @@ def writer(actor: str) -> str:
 
 def is_person(actor: str) -> bool:
     """Whether a write was begun from outside the control plane."""
-    return actor.startswith("user:") and not actor.startswith("user:system:node:")
+    return actor.startswith("user:") and not actor.startswith(("user:system:node:", f"user:{SCHEDULE_USER}"))
 
 
 def fields(before: bytes, after: bytes) -> list[Change]:

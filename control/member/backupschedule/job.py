@@ -31,6 +31,7 @@ from steersman._backup import catalog
 from steersman._backup.create import Creator
 from steersman._backup.restic import BackupError, Restic
 from steersman._backup.selection import label
+from steersman._shared.backups import SCHEDULE_USER
 from steersman._volumes.recovery import VolumeError
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
@@ -40,7 +41,6 @@ from steersman.images.cluster_registry import ClusterRegistry
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
 
-USER: Final = "system:backup-schedule"
 NICENESS: Final = 5
 OOM_SCORE: Final = 500  # the kernel kills a backup before a member
 MAX_MESSAGES: Final = 10  # in the stored status
@@ -210,7 +210,7 @@ async def _create(
     # Not the member's own certificate: its requests are not audited, and its streams are not forwarded.
     pki, directory = PkiFolder(Path(request.pki_dir)), Path(request.directory)
     life = dt.timedelta(seconds=schedule.timeout_seconds + STOP_S)
-    pair = pki.authority(SystemClock()).issue_user(USER, [MASTERS], life)
+    pair = pki.authority(SystemClock()).issue_user(SCHEDULE_USER, [MASTERS], life)
     cluster = ClusterConfig(
         name=schedule.cluster_name,
         members=request.grpc_addresses,

@@ -28,7 +28,7 @@ from control.raft.interface import RaftStatus
 from control.store import rebase
 from control.store.encryption import CLUSTER_SECRETS, DecryptionError
 from control.store.interface import Cause, Conflicted, Delete, Put, Txn
-from steersman._shared.backups import schedule_failure
+from steersman._shared.backups import SCHEDULE_USER, schedule_failure
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
@@ -37,7 +37,6 @@ from steersman.v1.cluster_pb2_grpc import ClusterStub
 log = logging.getLogger("control.backups")
 
 CREDENTIALS: Final = f"{CLUSTER_SECRETS}backup-schedule"
-ACTOR: Final = "system:backup-schedule"
 CHECK_TIMEOUT_S: Final = 60.0  # restic itself would retry an unreachable server for 15 minutes
 MAX_SLEEP_S: Final = 60.0  # the clock may be set, or the machine suspended, meanwhile
 
@@ -188,7 +187,7 @@ class BackupScheduler:
         origin = msgspec.json.decode(record.value, type=rebase.Origin) if record else None
         return origin is not None and (origin.cluster, origin.how) == (cluster_id, "recovery")
 
-    async def _write(self, status: Status, revision: int, actor: str = ACTOR, *others: Put) -> int:
+    async def _write(self, status: Status, revision: int, actor: str = SCHEDULE_USER, *others: Put) -> int:
         status.updated = rfc3339(self._clock.now())
         put = Put(KEY, status.SerializeToString(), expect=revision)
         (result,) = await self._store.commit([Txn((put, *others), Cause(0, actor))])

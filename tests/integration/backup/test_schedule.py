@@ -104,6 +104,7 @@ async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_
     await scheduled.set()
     first = await scheduled.until(lambda status: status.runs == 1)
     assert backups() == [first.last_backup], first
+    assert await scheduled.cluster.members[0].client.changes() == [], "a backup is not a user's change"
     files = [path for path in scheduled.cluster.members[0].config.data_dir.rglob("*") if path.is_file()]
     assert not any(PASSWORD.encode() in path.read_bytes() for path in files)
 
