@@ -138,7 +138,7 @@ def _backup_directory() -> list[str]:
     """Create the directory for scheduled backups. Returns nothing if the machine does not allow that."""
     with suppress(OSError):
         BACKUP_DIRECTORY.mkdir(parents=True, exist_ok=True)
-        os.chown(BACKUP_DIRECTORY, USER_ID, USER_ID)
+        os.chown(BACKUP_DIRECTORY, USER_ID, USER_ID, follow_symlinks=False)
         return [str(BACKUP_DIRECTORY)]
     return []
 

@@ -30,7 +30,7 @@ from control.member.backupschedule.settings import WRITABLE_DIRECTORY, sftp_serv
 from steersman._backup import catalog
 from steersman._backup.create import Creator
 from steersman._backup.restic import BackupError, Restic
-from steersman._backup.selection import label
+from steersman._backup.selection import OPT_OUT, label
 from steersman._shared.backups import SCHEDULE_USER
 from steersman._volumes.recovery import VolumeError
 from steersman.client import AsyncClient
@@ -194,14 +194,34 @@ def _back_up(
         if volume.live_reason
     ]
     if manifest.failed:
-        raise BackupError(f"backup {manifest.id} is partial: {_listed(manifest.failed)}")
-    if damaged := catalog.verify(catalog.open_backup(restic, manifest.id), reporter):
-        raise BackupError(f"backup {manifest.id} is damaged: {_listed(damaged)}")
+        raise BackupError(
+            f"backup {manifest.id} is partial, so nothing was pruned: {_listed(manifest.failed)}. "
+            f"To leave out a claim, annotate it with {OPT_OUT}=false"
+        )
+    _verify(restic, manifest.id, reporter)
     reporter.begin("pruning old backups")
     try:
         catalog.prune(restic, status.schedule.keep, SystemClock().now(), dry_run=False)
     except BackupError as error:
         result.prune_error = str(error)
+
+
+def _verify(restic: Restic, backup_id: str, reporter: Reporter) -> None:
+    """Mark a backup that cannot be read back, so that it is neither restored by default nor counted when pruning."""
+    try:
+        damaged = catalog.verify(catalog.open_backup(restic, backup_id), reporter)
+    except BackupError as error:
+        damaged = [catalog.Omission(catalog.CLUSTER_FILE, str(error))]
+    if any(entry.what != catalog.REPOSITORY for entry in damaged):
+        complete = f"status={catalog.COMPLETE}"
+        try:
+            restic.run(
+                "tag", f"--tag=backup={backup_id},{complete}", f"--remove={complete}", f"--add=status={catalog.DAMAGED}"
+            )
+        except BackupError as error:
+            reporter.warn(f"backup {backup_id} could not be marked as damaged: {error}")
+    if damaged:
+        raise BackupError(f"backup {backup_id} failed its verification: {_listed(damaged)}")
 
 
 async def _create(

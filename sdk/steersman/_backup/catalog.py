@@ -42,6 +42,7 @@ CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
 COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
 LATEST: Final = "latest"
+REPOSITORY: Final = "the repository"  # in the result of `verify`, for damage that may not affect the verified backup
 ID_TIME: Final = "%Y%m%d-%H%M%S"  # an ID begins with the time in UTC
 ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
 MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
@@ -330,7 +331,7 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
     try:
         backup.restic.run("check", "--no-lock")  # its exclusive lock would make a running backup fail
     except BackupError as error:
-        damaged.append(Omission("the repository", str(error)))
+        damaged.append(Omission(REPOSITORY, str(error)))
     for part in backup.manifest.parts:
         progress.begin(f"reading {part.file}", part.size)
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -35,6 +36,11 @@ class Scheduled:
         self.cluster = cluster
         self.repository = cluster.folder / "repository"
         create_repository(self.repository, PASSWORD)
+
+    def replace_restic_command(self, command: str, program: str) -> None:
+        script = self.cluster.folder / "restic"
+        script.write_text(f'#!/bin/sh\n[ "$1" = {command} ] && exec {program}\nexec {shutil.which("restic")} "$@"\n')
+        script.chmod(0o755)
 
     def client(self, user: str = "admin") -> AsyncClient:
         folder, address = self.cluster.folder, self.cluster.members[0].config.advertised_grpc
@@ -92,6 +98,7 @@ class Scheduled:
 async def scheduled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Scheduled]:
     monkeypatch.setattr(settings, "TEMPORARY", ())
     monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
     async with Cluster(tmp_path, 1) as cluster:
         yield Scheduled(cluster)
 
@@ -99,7 +106,7 @@ async def scheduled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIte
 async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_original(scheduled: Scheduled) -> None:
     def backups() -> list[str]:
         restic = Restic(str(scheduled.repository), flags=["--no-cache"])
-        return [backup.id for backup in catalog.summaries(restic.snapshots(catalog.TAG))]
+        return [backup.id for backup in catalog.summaries(restic.snapshots(catalog.TAG)) if backup.status == "Complete"]
 
     await scheduled.set()
     first = await scheduled.until(lambda status: status.runs == 1)
@@ -123,19 +130,20 @@ async def test_a_recovered_cluster_keeps_pruning_and_a_restored_copy_spares_the_
     copy = await scheduled.until(lambda status: status.runs == 3)
     assert backups() == [second.last_backup, copy.last_backup]
 
-    scheduled.repository.rename(scheduled.repository.with_name("unmounted"))
+    scheduled.replace_restic_command("dump", "echo garbage")
     await scheduled.call("Run")
     await scheduled.until(lambda status: status.failures)
+    assert backups() == [second.last_backup, copy.last_backup], "an unreadable backup neither counts nor prunes"
+
+    scheduled.repository.rename(scheduled.repository.with_name("unmounted"))
+    await scheduled.call("Run")
+    await scheduled.until(lambda status: "missing" in status.last_result.error)
     await scheduled.assert_reported("the repository is missing")
     assert not scheduled.repository.exists()
 
 
-async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled, tmp_path: Path, monkeypatch) -> None:
-    (tmp_path / "restic").write_text(
-        f'#!/bin/sh\n[ "$1" = backup ] && exec sleep 3600\nPATH="{os.environ["PATH"]}" exec restic "$@"\n'
-    )
-    (tmp_path / "restic").chmod(0o755)
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+async def test_a_backup_that_hangs_is_stopped_and_reported(scheduled: Scheduled) -> None:
+    scheduled.replace_restic_command("backup", "sleep 3600")
     await scheduled.set(timeout_s=3)
     await scheduled.until(lambda status: status.failures)
     await scheduled.assert_reported("timed out after 3s")

@@ -37,7 +37,7 @@ INSTALLED = (
 )
 # What scripts/setup may ask for. The mirror also has containerd and runc, which would replace the guest's containerd.io.
 OFFERED = (
-    *("busybox-static", "catatonit", "conntrack", "crun", "e2fsprogs", "nftables", "pigz"),
+    *("busybox-static", "catatonit", "conntrack", "crun", "e2fsprogs", "nftables", "pigz", "restic"),
     *("python3-pip-whl", "python3-venv", "slirp4netns"),
 )
 # Docker's own containerd package, which is not on Debian's mirror, made of Debian's programs.
