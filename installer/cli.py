@@ -282,7 +282,7 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
 
         volumes = steps.volumes(host)
         if not steps.is_installed(host) and not (volumes and delete_volumes):
-            nothing = {"name": "", "clusterDeleted": False, "keptVolumes": volumes}
+            nothing = {"name": "", "clusterDeleted": False, "voterRemains": False, "keptVolumes": volumes}
             print_result(host, nothing, output, "Steersman is not installed on this machine.")
             return
         effect = steps.effect_on_cluster(host, force=force)
@@ -294,7 +294,10 @@ def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: floa
             delete_volumes = confirm(question, "--delete-volumes or --keep-volumes")
         result = steps.uninstall(host, effect, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout)
     kept = f" The volumes' data remains in {host.layout.volumes}." if result["keptVolumes"] else ""
-    print_result(host, result, output, f"Steersman was removed from this machine.{kept}")
+    text = f"Steersman was removed from this machine.{kept}"
+    if result["voterRemains"]:
+        text += f" It has NOT left the cluster: run `steer cluster remove {result['name']}` on another control host."
+    print_result(host, result, output, text)
 
 
 def confirm(question: str, flags: str) -> bool:

@@ -31,7 +31,7 @@ class Effect(StrEnum):
 
     LEAVES = auto()
     DELETES = auto()
-    UNKNOWN = auto()  # the control plane is unreachable, and may have other members
+    UNKNOWN = auto()  # the member cannot be removed, and others may still count it as a voter
 
 
 CONSEQUENCES: Final = {  # for the confirmation
@@ -116,26 +116,30 @@ def uninstall(host: Host, effect: Effect, *, delete_volumes: bool, force: bool, 
         for warning in journal.warnings:
             host.warn(warning)
     else:
-        name = _leave(host, effect, timeout_s, force=force)
-        journal = Journal(name, effect, host.warnings)
+        journal = _leave(host, effect, timeout_s, force=force)
         # A full disk must not prevent the uninstall. Without the journal, a repeated run may need --force.
         with suppress(OSError):
             host.write(layout.uninstall_journal, msgspec.json.encode(journal))
     # The script deletes the release that this process may run from, so nothing can be imported after it.
     host.change("uninstall")
     run("sh", FILES / "leave.sh", layout.data, layout.etc, layout.home, "" if delete_volumes else "keep-volumes")
-    return {"name": journal.name, "clusterDeleted": effect is Effect.DELETES, "keptVolumes": kept}
+    return {
+        "name": journal.name,
+        "clusterDeleted": journal.effect is Effect.DELETES,
+        "voterRemains": journal.effect is Effect.UNKNOWN,
+        "keptVolumes": kept,
+    }
 
 
-def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> str:
-    """Remove the host from the cluster, and the cluster from the users' configurations. Return the host's name."""
+def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> Journal:
+    """Remove the host from the cluster, and the cluster from the users' configurations."""
     layout = host.layout
     flags, agent_flags = (units.installed_flags(layout, unit) for unit in (MEMBER, AGENT))
     name = (flags or agent_flags or Flags()).get("--name")
     if flags is None:
         if agent_flags is not None:
             host.warn(f"a node cannot delete its own Node object: run `steer delete node {name}` on a control host")
-        return name
+        return Journal(name, effect, host.warnings)
 
     @contextmanager
     def attempt(failure: str, remedy: str) -> Iterator[None]:
@@ -155,11 +159,13 @@ def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> str:
             f"If the cluster has other members, they still count {name} as a voter: run `steer cluster remove {name}` "
             f"and `steer delete node {name}` on one of them. If they have no leader, see `steer cluster recover`"
         )
+        effect = Effect.UNKNOWN
         with attempt(f"{name} could not leave the cluster", remedy):
             _remove_member_and_node(host, flags, agent_flags)
+            effect = Effect.LEAVES
     cluster = layout.cluster_file.read_text().split()[0] if layout.cluster_file.exists() else ""
     userconfig.remove(host, cluster, member.server_url(flags))
-    return name
+    return Journal(name, effect, host.warnings)
 
 
 def _remove_member_and_node(host: Host, flags: Flags, agent_flags: Flags | None) -> None:

@@ -26,7 +26,7 @@ for cgroup in /sys/fs/cgroup /sys/fs/cgroup/systemd; do
   find $cgroup/system.slice/steersman-node.service -name cgroup.procs -exec cat {} + 2>/dev/null | xargs -r kill -KILL || true
 done
 # Containers outlive containerd, which is needed to stop them.
-[ ! -d /run/containerd/io.containerd.runtime.v2.task/steersman ] || systemctl start containerd || {
+[ ! -d "$data/node" ] || systemctl start containerd || [ ! -d /run/containerd/io.containerd.runtime.v2.task/steersman ] || {
   echo "the containers cannot be stopped without containerd: start it or reboot this host, and try again" >&2
   exit 1
 }
@@ -83,7 +83,7 @@ backends=iptables-nft
 for iptables in $backends; do
   "$iptables" -S 2>/dev/null | sed -n "/$rule/s/^-A/-D/p" | xargs -r -L 1 "$iptables" --wait
 done
-if command -v nft >/dev/null; then
+if nft list tables >/dev/null 2>&1; then # a control host may have no nftables
   for table in steersman steersman-firewall; do nft "add table ip $table; delete table ip $table"; done
   nft --handle --terse list ruleset 2>/dev/null |
     awk -v rule="$rule" '$1 == "table" { table = $2 " " $3 } $1 == "chain" { chain = $2 } index($0, rule) { print "delete rule", table, chain, "handle", $NF }' |

@@ -31,6 +31,7 @@ HOSTS = (3, 1)
 STEER = "/opt/package/bin/steer"
 API_ADDRESS = str(SEGMENT[99])
 CONTAINERD_CONFIG = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n'  # as Docker's package has it
+CURRENT = "readlink /opt/steersman/current"
 TRACES = (
     "ls -d /opt/steersman /etc/steersman/* /var/lib/steersman/[cn]* /usr/local/bin/steer* /etc/systemd/system/steersman*"
     " /root/.steersman/credentials/* 2>/dev/null; ip -o link | grep st-; nft list tables | grep steersman;"
@@ -57,6 +58,12 @@ def join(site: Site, token: str, *options: str, through: int = 0) -> str:
 
 def steer(site: Site, command: str) -> str:
     return site.on(site.topology.controls[0], f"steer {command}")
+
+
+def kill_when(site: Site, host: Host, command: str, condition: str) -> None:
+    """Start `steer cluster COMMAND`, and kill it as soon as a shell condition holds."""
+    start = f"setsid steer cluster {command} >/dev/null 2>&1 &"
+    site.on(host, f"{start} until {condition}; do sleep 0.05; done; kill -KILL -- -$!; wait")
 
 
 def give(site: Site, host: Host, name: str, content: bytes) -> str:
@@ -263,30 +270,59 @@ def test_upgrades_and_rollbacks_fail_no_request_and_restart_no_container(site: S
         assert releases_in_use(site) == old
         upgraded = upgrade_all(site, str(good))
         assert releases_in_use(site) == {name}, upgraded.stderr
-        rolled_back = upgrade_all(site, "--rollback")
-        assert releases_in_use(site) == old, rolled_back.stderr
+        kill_when(site, site.topology.controls[1], "upgrade --rollback", f"! {CURRENT} | grep -q {name}")
+        for _ in range(2):
+            rolled_back = upgrade_all(site, "--rollback")
+            assert (rolled_back.returncode, releases_in_use(site)) == (0, old), rolled_back.stderr
     print(f"{sum(load.answered.values())} requests answered, {len(load.refused)} failed: {load.refused[:5]}")
     assert load.refused == []
     assert min(load.answered[host.address] for host in everywhere(site)) > 100
     assert containers() == before
 
 
+def test_a_killed_upgrade_to_a_broken_release_is_rolled_back_when_it_is_repeated(site: Site, tmp_path: Path) -> None:
+    host, old = site.topology.controls[2], releases_in_use(site)
+    another_release(tmp_path / "bad.tar.gz", "broken-release", broken=True)
+    command = f"upgrade {give(site, host, 'bad.tar.gz', (tmp_path / 'bad.tar.gz').read_bytes())}"
+    kill_when(site, host, command, f"{CURRENT} | grep -q broken && ! ss -ltn | grep -q :6443")
+    assert "This host was rolled back" in fails(site, host, f"steer cluster {command}")
+    assert releases_in_use(site) == old
+    assert "steersman-upgrade" not in steer(site, "get leases -n kube-system")
+
+
+def test_the_first_host_rejoins_after_it_has_lost_its_data(site: Site, created: dict[str, Any]) -> None:
+    first, second, _ = site.topology.controls
+    identity = steer(site, "get namespace kube-system -o jsonpath={.metadata.uid}")
+    site.on(
+        first, "systemctl stop steersman-control; rm -r /var/lib/steersman/control/*; systemctl start steersman-control"
+    )
+    assert f"steer cluster remove {first.name}" in fails(site, first, "steer cluster init")
+    site.on(second, f"steer cluster remove {first.name}")
+    steer(site, "cluster init")
+    assert json.loads(steer(site, "cluster members -o json"))["well"] == 3
+    assert steer(site, "get namespace kube-system -o jsonpath={.metadata.uid}") == identity
+
+
 def test_uninstall_leaves_nothing_but_the_volumes_that_are_kept(site: Site) -> None:
-    first, second, third, node = everywhere(site)
+    first, second, last, node = everywhere(site)
     data = "/var/lib/steersman/volumes/pvc-1/data"
-    for host in (first, node):
+    for host in (last, node):
         site.on(host, f"mkdir -p $(dirname {data}) && echo precious >{data}")
     assert "pass --yes" in fails(site, node, "steer cluster uninstall")
     assert "--delete-volumes or --keep-volumes" in fails(site, node, "steer cluster uninstall --yes")
-    for host in (third, second):
-        site.on(host, "steer cluster uninstall --yes --delete-volumes")
-    assert steer(site, "get nodes -o name").split() == [f"node/{first.name}", f"node/{node.name}"]
-    assert f"still has the nodes {node.name}" in fails(site, first, "steer cluster uninstall --yes")
-    site.on(node, "steer cluster uninstall --yes --keep-volumes")
-    steer(site, f"delete node {node.name}")
-    assert json.loads(steer(site, "cluster uninstall --yes --delete-volumes -o json"))["clusterDeleted"] is True
+    site.on(first, "systemctl stop steersman-control")
+    for host, force in ((first, "--force"), (second, "")):
+        assert not json.loads(site.on(host, f"steer cluster uninstall --yes {force} -o json"))["clusterDeleted"]
+    assert json.loads(site.on(last, "steer cluster members -o json"))["voters"] == 1
+    assert site.on(last, "steer get nodes -o name").split() == [f"node/{last.name}", f"node/{node.name}"]
+    assert f"still has the nodes {node.name}" in fails(site, last, "steer cluster uninstall --yes")
+    site.on(node, "systemctl stop steersman-node containerd; steer cluster uninstall --yes --keep-volumes")
+    site.on(last, f"steer delete node {node.name}")
+    uninstall = "uninstall --yes --delete-volumes -o json"
+    kill_when(site, last, uninstall, "! systemctl is-active --quiet steersman-control")
+    assert json.loads(site.on(last, f"steer cluster {uninstall}"))["clusterDeleted"] is True
     assert site.on(node, f"cat {data}") == "precious\n"
-    assert site.on(first, "ls /var/lib/steersman") == ""
+    assert site.on(last, "ls /var/lib/steersman") == ""
     for host in everywhere(site):
         assert site.on(host, TRACES) == ""
         assert site.on(host, "systemctl is-active containerd") == "active\n"

@@ -69,6 +69,7 @@ def test_only_steersmans_own_things_are_removed_wherever_the_script_is_interrupt
 
     assert remains("") == ADMINISTRATORS
     faults = [f"{fault} {call}" for call in site.on(host, "cat /run/calls").splitlines() for fault in ("kill", "fail")]
+    faults.remove("fail nft 0")  # that is how a host without nftables answers
     failures = {fault: difference for fault in faults if (difference := remains(fault) ^ ADMINISTRATORS)}
     print(f"{len(faults)} interruption points tried, {len(failures)} failed")
     assert faults

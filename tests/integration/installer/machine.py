@@ -223,7 +223,7 @@ class Machine:
         sys.prefix = str(self.root / "downloads" / "v1")
         try:
             getattr(cli, name).main(arguments, standalone_mode=False)
-        except (InstallError, ApiError, OSError, click.ClickException) as error:
+        except (InstallError, ApiError, OSError, ValueError, click.ClickException) as error:
             print(error)
             return 0 if expected_error and expected_error in str(error) else 1
         return 0

@@ -205,6 +205,7 @@ def test_a_forced_uninstall_names_the_voter_that_it_could_not_remove(machine: Ma
     assert "--force" in machine.steer(UNINSTALL, status=1).output
     output = machine.steer(f"{UNINSTALL} --force").output
     assert '"clusterDeleted": false' in output
+    assert '"voterRemains": true' in output
     assert f"steer cluster remove {NAME}" in output
 
 

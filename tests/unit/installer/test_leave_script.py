@@ -1,0 +1,19 @@
+"""leave.sh knows the names of the agent's network interfaces and nftables tables."""
+
+from __future__ import annotations
+
+import re
+from fnmatch import fnmatchcase
+
+from installer.host import FILES
+from net.plan import pod_link
+
+
+def test_every_interface_and_table_of_the_pod_network_is_removed() -> None:
+    script = (FILES / "leave.sh").read_text()
+    source = "".join(path.read_text() for path in (FILES.parents[1] / "net").rglob("*.py"))
+    tables = {f"ip {name}" for name in re.search(r"for table in (.*?);", script)[1].split()}
+    assert tables == set(re.findall(r'"((?:ip6?|inet|bridge|arp|netdev) steersman[\w-]*)"', source))
+    patterns = " | ".join(re.findall(r"^  (.*)\) ;;", script, re.MULTILINE)).split(" | ")
+    for link in (pod_link("uid"), *re.findall(r'"(st-\w+)"', source)):
+        assert any(fnmatchcase(link, f"st-{pattern}") for pattern in patterns), link
