@@ -23,7 +23,7 @@ from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.peers import Peer
 from installer.units import MEMBER
-from steersman.cli.admin.snapshots import log_position
+from steersman.cli.admin.snapshots import most_recent
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.v1 import cluster_pb2 as pb
 
@@ -117,7 +117,11 @@ def _own_status(host: Host, flags: Flags) -> pb.ClusterStatus:
     ]
     cluster_id = log.membership.cluster_id
     return pb.ClusterStatus(
-        cluster_id=cluster_id, answering_member=name, term=log.term, revision=log.revision, members=members
+        cluster_id=cluster_id,
+        answering_member=name,
+        last_log_term=log.last_term,
+        revision=log.revision,
+        members=members,
     )
 
 
@@ -148,7 +152,7 @@ def choose(own: pb.ClusterStatus, others: Sequence[Peer]) -> Peer | None:
             f"a majority of the voters has survived ({', '.join(present)}), so nothing was changed. Start them with "
             f"`sudo systemctl start {MEMBER}`. If they elect no leader, see `journalctl -u {MEMBER}`"
         )
-    if (best := max(survivors, key=log_position)) is not own:
+    if (best := most_recent(survivors)) is not own:
         raise InstallError(
             f"{best.answering_member} has a more recent log, so nothing was changed: run this command there first"
         )
@@ -181,7 +185,8 @@ def _replace_log(host: Host, flags: Flags, own: pb.ClusterStatus, confirm: Calla
         return record
     lost = sorted(addresses.keys() - {peer.status.answering_member for peer in others})
     confirm(
-        f"No response from {', '.join(lost)}. If they are only cut off, recovering creates a second cluster. Writes that "
+        f"No response from {', '.join(lost)}. If any of them still has its data, answer no and start it first. "
+        "If they are only cut off, recovering creates a second cluster. Writes that "
         f"only they have are lost. Are they switched off for good, so that {name} can continue alone?"
     )
     host.progress("checking that they have not come back")

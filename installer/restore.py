@@ -79,6 +79,11 @@ def restore(
     """
     record = _record_to_continue(host, backup_id, options)
     host.progress(f"reading the repository {restic.display_name}")
+    if record and record.finished:  # restoring again would bring back what was deleted since
+        if catalog.open_backup(restic, backup_id).manifest.id != record.backup:
+            raise _has_data_error(host, record)
+        host.warn(f"backup {record.backup} has already been restored on this host, so nothing was restored now")
+        return setup.init(host, options) | msgspec.to_builtins(Outcome(record.backup)) | {"missingNodes": []}
     backup = catalog.open_backup(restic, record.backup if record else backup_id)
     backup = replace(backup, is_default=record.is_default) if record else backup
     manifest = backup.manifest
@@ -137,20 +142,22 @@ def _record_to_continue(host: Host, backup_id: str, options: Options) -> Record 
     if not has_log(layout.member_data):
         return None
     record = msgspec.json.decode(path.read_bytes(), type=Record) if path.exists() else None
-    if record is None or record.finished or backup_id not in (catalog.LATEST, record.backup):
-        origin = (
-            f", from {'a finished' if record.finished else 'an unfinished'} restore of {record.backup}"
-            if record
-            else ""
-        )
-        raise InstallError(
-            f"this host already has a cluster's data{origin}, so nothing was "
-            "changed. If that cluster has lost quorum, run `steer cluster recover --apply`. To replace its state with the "
-            f"backup, stop {MEMBER} on all control hosts, rename {layout.member_data / 'raft'}, and repeat this command"
-        )
+    if record is None or backup_id not in (catalog.LATEST, record.backup):
+        raise _has_data_error(host, record)
     if options.name not in ("", record.name) or options.address not in ("", record.address):
         raise InstallError(f"this restore began with --name {record.name} --address {record.address}: use the same")
     return record
+
+
+def _has_data_error(host: Host, record: Record | None) -> InstallError:
+    origin = (
+        f", from {'a finished' if record.finished else 'an unfinished'} restore of {record.backup}" if record else ""
+    )
+    return InstallError(
+        f"this host already has a cluster's data{origin}, so nothing was changed. If that cluster has lost quorum, run "
+        f"`steer cluster recover --apply`. To replace its state with the backup, stop {MEMBER} on all control hosts, "
+        f"rename {host.layout.member_data / recovery.LOG}, and repeat this command"
+    )
 
 
 def _keys(host: Host, saved: PkiFolder) -> dict[str, bytes]:

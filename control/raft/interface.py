@@ -79,6 +79,7 @@ class RaftStatus:
     members: tuple[MemberStatus, ...]
     problem: str = ""  # e.g. "disk full: cannot reserve 16 MiB in /var/lib/…"; empty: none
     membership_committed: bool = True  # otherwise the last change of the members may still be undone
+    last_term: int = 0  # of the entry at last_index
 
 
 class RaftError(Exception):

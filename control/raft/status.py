@@ -23,6 +23,7 @@ def describe(core: Core, transport: Transport, applied: int, problem: str) -> Ra
         applied=applied,
         first_index=core.log.offset + 1,
         last_index=core.log.last_index,
+        last_term=core.log.last_term,
         snapshot_index=core.snapshot.index,
         members=members,
         problem=problem,

@@ -251,6 +251,7 @@ steersman.v1.Cluster/TransferLeader: steersman.v1.TransferLeaderRequest -> steer
 steersman.v1.ClusterStatus.answering_member: 2 string
 steersman.v1.ClusterStatus.cluster_id: 1 string
 steersman.v1.ClusterStatus.kubernetes_version: 8 string
+steersman.v1.ClusterStatus.last_log_term: 9 uint64
 steersman.v1.ClusterStatus.leader: 3 string
 steersman.v1.ClusterStatus.members: 6 repeated steersman.v1.Member
 steersman.v1.ClusterStatus.revision: 5 int64

@@ -61,6 +61,7 @@ class ClusterHandlers:
             answering_member=status.name,
             leader=status.leader,
             term=status.term,
+            last_log_term=status.last_term,
             revision=self._context.store.revision,
             members=[
                 member_message(member, announced[member.name].grpc if member.name in announced else "")

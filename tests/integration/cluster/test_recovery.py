@@ -135,6 +135,7 @@ async def test_a_lost_majority_is_survived_and_stays_lost(world):
         assert hidden["data"] == {"by": "bm90IGZvciBkaXNrcw=="}
         status = await client.cluster_status()
         assert status.cluster_id != old
+        assert status.last_log_term == status.term
         assert [member.name for member in status.members] == [leader]
         await write(client, "four")
         async with world.client(others[0]) as back:
@@ -161,6 +162,7 @@ async def test_the_guide_to_recovery_says_who_is_left(world):
     leader = await world.led(*NAMES)
     world.config(*NAMES)
     assert re.search(r"a\d is the leader: no recovery is needed", world.steer("cluster", "recover").stdout)
+    assert "need --apply" in world.steer("cluster", "recover", "--yes").stderr
     left, *lost = sorted(NAMES, key=lambda name: name == leader)
     for name in lost:
         world.member(name).end(9)

@@ -200,7 +200,7 @@ def test_an_interrupted_command_keeps_the_old_log_and_can_be_repeated(
     def prepare() -> Iterator[Scenario]:
         shutil.rmtree(machine.root)
         shutil.copytree(template, machine.root, symlinks=True)
-        yield Scenario(machine.command(line), state, check, machine.env, already_done="from a finished restore")
+        yield Scenario(machine.command(line), state, check, machine.env)
 
     assert interrupt_each_step(prepare, sample=2)
 
@@ -216,6 +216,21 @@ def test_an_interrupted_command_keeps_the_old_log_and_can_be_repeated(
 def test_a_recovery_is_refused_if_another_member_knows_better(other: pb.ClusterStatus, error: str) -> None:
     with pytest.raises(InstallError, match=error):
         quorum.choose(status("a", "abcde"), [Peer("b:7443", other)])
+
+
+@pytest.mark.parametrize(
+    ("behind", "ahead"),
+    [
+        ({"term": 9, "last_log_term": 2}, {"term": 2, "last_log_term": 2, "last_index": 10}),
+        ({"last_log_term": 2, "last_index": 20}, {"last_log_term": 3}),
+        ({"term": 9, "last_log_term": 2, "revision": 4}, {"revision": 5}),  # an earlier release reports no log term
+    ],
+)
+def test_the_last_entry_decides_which_log_is_more_recent(behind: Any, ahead: Any) -> None:
+    a, b = status("a", "abcde", **behind), status("b", "abcde", **ahead)
+    with pytest.raises(InstallError, match="b has a more recent log"):
+        quorum.choose(a, [Peer("b:7443", b)])
+    assert quorum.choose(b, [Peer("a:7443", a)]) is None
 
 
 def test_a_recovery_is_refused_only_if_more_than_half_of_the_voters_have_survived() -> None:
@@ -240,6 +255,7 @@ def test_a_repeated_restore_continues_with_its_own_backup(machine: RecoveringMac
     assert "from an unfinished restore of 1" in machine.steer(f"{RESTORE} 2", status=1).output
     machine.steer(RESTORE)
     assert machine.read().cluster.objects["Volume", "data"] == "1"
+    assert "already been restored" in machine.steer(f"{RESTORE} 1").output
     assert "from a finished restore of 1" in machine.steer(RESTORE, status=1).output
 
 

@@ -8,7 +8,7 @@ is possible only on their hosts. The commands here check what they can remotely,
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from importlib.metadata import entry_points
 from pathlib import Path
 from typing import Any
@@ -208,6 +208,8 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
             point.load()(yes=yes, timeout_s=timeout, output=output)
             return
         raise click.ClickException("only the client is installed here: run this command on a surviving control host")
+    if yes or click.get_current_context().get_parameter_source("timeout") is not click.core.ParameterSource.DEFAULT:
+        raise click.UsageError("--yes and --timeout need --apply")
     found = configuration.load(session.config, session.cluster)
     answers = asyncio.run(_status_of_each_member(found))
     if output == "json":
@@ -240,7 +242,7 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
         )
         name, address = "NAME", "HOST:PORT"
     else:
-        best = max(present, key=log_position)
+        best = most_recent(present)
         name = best.answering_member
         address = next((m.raft_address for m in best.members if m.name == name), "HOST:PORT")
         voters = [m for m in best.members if m.role != pb.Member.LEARNER]
@@ -269,7 +271,7 @@ def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> di
     """The result for `-o json`. `mostAdvanced` is empty if there is a leader or no member responds."""
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     leader = next((a.leader for a in present if a.leader), "")
-    best = max(present, key=log_position) if present and not leader else None
+    best = most_recent(present) if present and not leader else None
     return {
         "leader": leader,
         "mostAdvanced": best.answering_member if best else "",
@@ -303,9 +305,13 @@ async def _status_of_each_member(found: configuration.ClusterConfig) -> dict[str
     return dict(zip(found.members, await asyncio.gather(*map(ask, found.members)), strict=True))
 
 
-def log_position(answer: pb.ClusterStatus) -> tuple[int, int]:
-    """Orders the members of one cluster by how recent their logs appear to be."""
-    return answer.term, _last_log_index(answer)
+def most_recent(answers: Sequence[pb.ClusterStatus]) -> pb.ClusterStatus:
+    """The first of the members whose log would win an election.
+
+    Earlier releases do not report the term of their last entry. The applied revision, which is committed, replaces it.
+    """
+    has_terms = all(answer.last_log_term for answer in answers)
+    return max(answers, key=lambda a: (a.last_log_term if has_terms else a.revision, _last_log_index(a)))
 
 
 def _last_log_index(answer: pb.ClusterStatus) -> int:
