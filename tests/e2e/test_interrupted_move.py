@@ -107,6 +107,7 @@ def test_an_interrupted_move_loses_nothing_and_can_be_repeated(lab: Lab, namespa
 def test_data_written_after_a_cancelled_move_is_moved_too(lab: Lab, namespace: str) -> None:
     claim = Claim(lab, namespace)
     assert run(claim.command, claim.env, target=BEFORE_DELETION).status < 0
+    assert {copy.node: copy.status for copy in claim.copies()} == {claim.source: "Bound", claim.target: "Moving"}
     claim.annotate({local.MOVING_TO: None})
     claim.write(claim.source, "newer")
     lab.steer(*claim.command)

@@ -12,6 +12,7 @@ from urllib.parse import urlencode
 
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import TrashedVolume
+from steersman._volumes.replacement import JOURNAL
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import streams_pb2
@@ -196,6 +197,8 @@ def _stored(document: Document, by_hostname: Mapping[str, str]) -> Volume:
     status, message = document.get("status", {}).get("phase", ""), annotations.get(local.PROBLEM_MESSAGE, "")
     if metadata.get("deletionTimestamp") and local.PROTECTION not in metadata.get("finalizers", ()):
         status = TERMINATING
+    elif JOURNAL in annotations:
+        status = "Moving"
     elif hostname and hostname not in by_hostname:
         status, message = MISSING, f"{hostname} is not in the cluster"
     elif problem := annotations.get(local.PROBLEM):
