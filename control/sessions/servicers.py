@@ -42,10 +42,15 @@ class NodeGateway(node_pb2_grpc.NodeGatewayServicer):
         service = self._service
         referral = ""
         async with stream("Session", context, lambda: referral or service.member_to_ask):
-            hello, certificate = await hello_of(context), peer_certificate(context)
-            # First, because this cluster's revocations must not make another cluster's node stop its pods.
+            certificate = peer_certificate(context)
+            try:
+                node = service.node(context)
+            except ApiError as error:
+                if error.reason == "Unauthorized":  # which must not make another cluster's node stop its pods
+                    service.identity.check(await hello_of(context), certificate)
+                raise
+            hello = await hello_of(context)
             service.identity.check(hello, certificate)
-            node = service.node(context)
             try:
                 await service.serve_session(node, hello, context, certificate)
             except ReferralError as error:
