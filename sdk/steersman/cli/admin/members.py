@@ -174,14 +174,20 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
                     return await client.promote_member(name, timeout=session.timeout)
                 except ApiError as error:
                     # After a change of leader the outcome is unknown, and promoting a voter again does nothing.
-                    if not wait or error.reason not in ("BadRequest", "Timeout"):
+                    lost_leader = error.reason == "Timeout" or (printed and error.reason == "ServiceUnavailable")
+                    if not wait or not (lost_leader or error.reason == "BadRequest"):
                         raise
                     if error.message != printed:
                         printed = error.message
                         click.echo(printed, err=True)
                 await asyncio.sleep(POLL_S)
 
-    answer = session.run(work)
+    try:
+        answer = session.run(work)
+    except TimeoutError:
+        raise click.ClickException(
+            f"{name} was not promoted within {timeout:g} s: see `steer cluster members`"
+        ) from None
     if output == "json":
         print_json(_document(answer))
         return
