@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 INSTALL: Final = ("bash", str(Path(__file__).with_name("install-packages.sh")))
-NOTICES: Final = ("Adding ", "Upgrading ", "Continue? ", "warning: ")  # lines of the script that are shown at once
+NOTICES: Final = ("Adding ", "Upgrading ", "Running ", "Continue? ", "warning: ")  # lines that are shown at once
 
 
 def can_install() -> bool:
@@ -28,8 +28,8 @@ def install(*packages: str) -> str:
     Returns why that failed, or "" when it did not.
     """
     errors = []
-    stdin = None if os.isatty(0) and os.isatty(2) else subprocess.DEVNULL
-    with subprocess.Popen((*INSTALL, *packages), stdin=stdin, stderr=subprocess.PIPE, text=True) as script:
+    flag, stdin = ("--ask", None) if os.isatty(0) and os.isatty(2) else ("--yes", subprocess.DEVNULL)
+    with subprocess.Popen((*INSTALL, flag, *packages), stdin=stdin, stderr=subprocess.PIPE, text=True) as script:
         assert script.stderr is not None
         for line in script.stderr:
             if line.startswith(NOTICES):

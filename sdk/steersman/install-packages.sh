@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Install system packages with apt or dnf. Used by scripts/setup, steersman.debian and the Ansible roles. Needs root.
 #
-#   install-packages.sh [--start-services] [--yes] PACKAGE… [--optional PACKAGE…]
+#   install-packages.sh [--start-services] [--yes|--ask] PACKAGE… [--optional PACKAGE…]
 #
 # The package manager is asked for its plan first. A plan that removes a package, or upgrades a PROTECTED one, is refused.
 # Other upgrades that the new packages require are listed. In a terminal they need confirmation, unless --yes is given.
-# An optional package that cannot be added is skipped with a warning. The services of new packages are neither started
-# nor enabled, unless --start-services is given.
+# --ask is for callers that relay standard error to a terminal.
+# An optional package that cannot be added is skipped with a warning. Unless --start-services is given, no service is
+# started or restarted, and the services of the named packages are not enabled.
 # shellcheck disable=SC2317  # the functions of apt and dnf are called by computed names
 set -euo pipefail
 export LC_ALL=C PATH=$PATH:/usr/sbin:/sbin
@@ -15,10 +16,11 @@ export LC_ALL=C PATH=$PATH:/usr/sbin:/sbin
 PROTECTED='containerd.*|runc|crun|conmon|cri-o.*|podman.*|lxc|lxd|incus|docker.*|moby-.*'
 PROTECTED+='|ufw|firewalld|nftables|iptables(-nft|-legacy|-services|-persistent)?|netfilter-persistent|shorewall.*|ferm'
 PROTECTED+='|ssh|openssh|openssh-server|dropbear.*'
-PROTECTED+='|linux-(image|modules|generic|virtual).*|kernel(-rt|-uek|-64k)?(-core|-modules.*)?|(raspberrypi|proxmox|pve)-kernel.*'
+KERNEL='linux-(image|modules|generic|virtual).*|kernel(-rt|-uek|-64k)?(-core|-modules.*)?|(raspberrypi|proxmox|pve)-kernel.*'
+PROTECTED+="|$KERNEL"
 
-# Two lines: the packages that a run is adding, and those that it is upgrading. The file outlives a killed run, so that
-# the next run may finish these packages and no others.
+# Two lines: the packages that a run is adding or upgrading, and those whose services it must disable. The file outlives
+# a killed run, so that the next run may finish these packages and no others.
 JOURNAL=${STEERSMAN_INSTALL_JOURNAL:-/var/cache/steersman-installing}
 
 say() { printf '%s\n' "$*" >&2; }
@@ -33,7 +35,17 @@ apt_get() {
     -o APT::Get::AutomaticRemove=false -o DPkg::Options::=--force-confold --no-install-recommends "$@"
 }
 
-apt_refresh() { apt_get update || say "warning: apt-get update failed; continuing with the package lists that apt has"; }
+apt_refresh() {
+  local errors attempt
+  for attempt in {1..300}; do  # apt's own timeout does not cover the lock of the package lists
+    errors=$(apt_get update 2>&1) && return
+    [[ $errors == *"Could not get lock"* ]] || break
+    [ "$attempt" != 1 ] || say "warning: waiting for another apt process"
+    sleep 2
+  done
+  say "$errors"
+  say "warning: apt-get update failed; continuing with the package lists that apt has"
+}
 
 apt_plan() {
   local plan
@@ -48,21 +60,28 @@ apt_plan() {
 }
 
 apt_install() {
-  local package units
+  local package
   $start_services || export SYSTEMD_OFFLINE=1  # systemctl ignores the packages' requests to start their services
   if [ -n "$unfinished" ]; then
     # shellcheck disable=SC2086
     DEBIAN_FRONTEND=noninteractive dpkg --force-confold --configure $unfinished >/dev/null 2>&1 || true  # apt reports the rest
   fi
-  printf '%s\n' "$earlier_additions $additions" "$earlier_upgrades $upgrades" >"$JOURNAL"
-  apt_get --yes --no-remove --no-upgrade install "$@" >/dev/null || return 1
   for package in "$@"; do
-    ! $start_services && [[ " $earlier_additions $additions " == *" $package "* ]] || continue
-    units=$(dpkg-query --listfiles "$package" | sed -En 's,.*/systemd/system/([^/@]+\.(service|socket|timer))$,\1,p')
+    $start_services || [[ " $additions " != *" $package "* ]] || to_disable+=" $package"
+  done
+  printf '%s\n' "$unfinished $additions $upgrades" "$to_disable" >"$JOURNAL"
+  apt_get --yes --no-remove --no-upgrade install "$@" >/dev/null && apt_finish
+}
+
+apt_finish() {
+  local package units
+  for package in $to_disable; do
+    units=$(dpkg-query --listfiles "$package" 2>/dev/null | sed -En 's,.*/systemd/system/([^/@]+\.(service|socket|timer))$,\1,p') || continue
     # shellcheck disable=SC2086
     [ -z "$units" ] || systemctl disable --quiet $units 2>/dev/null || true  # there may be no systemd
   done
   rm -f "$JOURNAL"
+  to_disable=""
 }
 
 dnf_get() { dnf --setopt=install_weak_deps=False --setopt=best=False --setopt='*.skip_if_unavailable=True' "$@"; }
@@ -98,7 +117,13 @@ plan() {
     problem="dnf would upgrade OpenSSL, which stops the SSH server unless OpenSSH is upgraded with it"
     return 1
   fi
-  refused=$(awk -v protected="^($PROTECTED)(:.*)?\$" 'NF && $1 != "add" && ($1 != "upgrade" || $2 ~ protected)' <<<"$steps")
+  if $declined && [ -n "$upgrades" ]; then
+    problem="you declined to upgrade $upgrades"
+    return 1
+  fi
+  # A newer kernel is added beside the old one.
+  refused=$(awk -v protected="^($PROTECTED)(:.*)?\$" -v kernel="^($KERNEL)(:.*)?\$" '
+    NF && !($1 == "add" && $2 !~ kernel) && !($1 == "upgrade" && $2 !~ protected)' <<<"$steps")
   problem="$manager would ${refused//$'\n'/, }"
   [ -z "$refused" ]
 }
@@ -126,9 +151,10 @@ confirm_upgrades() {
   local answer
   [ -n "$upgrades" ] && [ "$upgrades" != "$confirmed" ] || return 0
   say "Upgrading these installed packages, as the new ones require: $upgrades"
-  if ! $assume_yes && [ -t 0 ]; then
+  say "Running services may keep the old versions until you restart them."
+  if $ask; then
     say "Continue? [Y/n]"
-    read -r answer && [[ ${answer,,} =~ ^(y|yes|)$ ]] || die "Cancelled: ${selected[*]} cannot be installed without these upgrades."
+    read -r answer && [[ ${answer,,} =~ ^(y|yes|)$ ]] || { declined=true; return 1; }
   fi
   confirmed=$upgrades
 }
@@ -136,17 +162,25 @@ confirm_upgrades() {
 install_selected() {
   [ -n "$additions$upgrades$unfinished" ] || return 0
   say "Adding these packages with $manager: $additions$unfinished"
-  confirm_upgrades
+  confirm_upgrades || { refreshed=true; select_packages && install_selected; return; }  # perhaps without optional packages
+  # The package lists may have changed during the question, or while another apt process held the lock.
+  local announced=$steps
+  [ "$manager" != apt ] || apt_get check >/dev/null 2>&1 || true
+  plan "${selected[@]}" || return 1
+  [ "$steps" = "$announced" ] || { install_selected; return; }
   "${manager}_install" "${selected[@]}" || { problem="$manager failed with the error above"; return 1; }
 }
 
-start_services=false assume_yes=false confirmed="" refreshed=false required=() optional=() are_optional=false
+ask=false
+[ ! -t 0 ] || [ ! -t 2 ] || ask=true
+start_services=false declined=false confirmed="" refreshed=false required=() optional=() are_optional=false
 for argument in "$@"; do
   case $argument in
     --start-services) start_services=true ;;
-    --yes) assume_yes=true ;;
+    --yes) ask=false ;;
+    --ask) ask=true ;;
     --optional) are_optional=true ;;
-    -*) die "unknown option '$argument'; use --start-services, --yes or --optional" ;;
+    -*) die "unknown option '$argument'; use --start-services, --yes, --ask or --optional" ;;
     *) if $are_optional; then optional+=("$argument"); else required+=("$argument"); fi ;;
   esac
 done
@@ -159,22 +193,24 @@ else
   die "This system has neither apt nor dnf. Install the equivalents of these packages yourself: ${required[*]} ${optional[*]}"
 fi
 
-unfinished="" earlier_additions="" earlier_upgrades=""
+unfinished="" to_disable=""
 if [ -e "$JOURNAL" ]; then
-  earlier_additions=$(sed -n 1p "$JOURNAL") earlier_upgrades=$(sed -n 2p "$JOURNAL")
-  for package in $(<"$JOURNAL"); do
+  to_disable=$(sed -n 2p "$JOURNAL")
+  for package in $(head -n 1 "$JOURNAL"); do
     case $(dpkg-query --show --showformat '${db:Status-Status}' "$package" 2>/dev/null) in
       half-* | unpacked | triggers-*) unfinished+=" $package" required+=("$package") ;;
     esac
   done
-  [ -n "$unfinished" ] || { rm "$JOURNAL"; earlier_additions="" earlier_upgrades=""; }
+  [ -n "$unfinished" ] || apt_finish
 fi
 
 # The package lists are refreshed only when they are missing or too old to install from.
 select_packages && install_selected && exit 0
-"${manager}_refresh"
-refreshed=true
-select_packages && install_selected && exit 0
+if ! $refreshed; then
+  "${manager}_refresh"
+  refreshed=true
+  select_packages && install_selected && exit 0
+fi
 say "Cannot install ${required[*]:-${optional[*]}}: $problem"
 ! $needs_system_upgrade || die "Update the whole system first, and then try again: sudo dnf upgrade"
 say "Steersman never removes a package, and never upgrades a container runtime, Docker, a firewall, the SSH server or the kernel."

@@ -51,6 +51,7 @@ def install(request, tmp_path):
         ("Upgrading:\n curl x86_64 2\n   replacing curl-minimal x86_64 1", 1, "would remove curl-minimal"),
         ("     replacing  containerd.io.x86_64 1", 1, "would remove containerd.io"),
         ("Upgrading:\n firewalld noarch 2", 1, "would upgrade firewalld"),
+        (" kernel-core x86_64 7", 1, "would add kernel-core"),
         ("Downgrading:\n libseccomp x86_64 0", 1, "would change libseccomp"),
     ],
 )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -40,10 +42,8 @@ class Machine:
             "STEERSMAN_INSTALL_JOURNAL": str(self.journal),
         }
 
-    def run(
-        self, *command: str | Path, check: bool = True, stdin: int = subprocess.DEVNULL
-    ) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(command, env=self.environment, stdin=stdin, capture_output=True, text=True, check=check)
+    def run(self, *command: str | Path, check: bool = True) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(command, env=self.environment, input="", capture_output=True, text=True, check=check)
 
     def offer(self, name: str, version: str = "1", **fields: str) -> Path:
         """Put an empty package into the repository."""
@@ -133,11 +133,46 @@ def test_a_terminal_is_asked_before_an_upgrade(machine: Machine, flags, typed, u
     needs_upgrade(machine, "login")
     keyboard, terminal = os.openpty()
     os.write(keyboard, typed)
-    result = machine.run(*debian.INSTALL, *flags, "uidmap", check=False, stdin=terminal)
+    result = subprocess.run(
+        [*debian.INSTALL, *flags, "uidmap"], env=machine.environment, stdin=terminal, stderr=terminal, check=False
+    )
     os.close(keyboard)
     os.close(terminal)
     expected = (0, {"login 2 installed", "uidmap 1 installed"}) if upgraded else (1, {"login 1 installed"})
     assert (result.returncode, machine.packages) == expected
+
+
+def test_declining_an_upgrade_skips_only_the_optional_package(machine: Machine) -> None:
+    needs_upgrade(machine, "login")
+    machine.offer("runc")
+    result = machine.install("--ask", "runc", "--optional", "uidmap")
+    assert "skipping the optional package uidmap: you declined" in result.stderr
+    assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 1 installed"})
+
+
+def test_a_plan_that_changes_during_the_question_is_checked_again(machine: Machine) -> None:
+    needs_upgrade(machine, "login")
+    machine.has("docker-ce")
+    command, pipe = [*debian.INSTALL, "--ask", "uidmap"], subprocess.PIPE
+    with subprocess.Popen(command, env=machine.environment, stdin=pipe, stderr=pipe, text=True) as script:
+        assert "Continue? [Y/n]\n" in script.stderr
+        machine.offer("docker-ce", "2")
+        machine.offer("uidmap", "2", Depends="docker-ce (= 2)")
+        shutil.rmtree(machine.root / "var/lib/apt/lists")
+        machine.run("apt-get", "update")
+        assert "apt would upgrade docker-ce" in script.communicate("y\n")[1]
+    assert machine.packages == {"login 1 installed", "docker-ce 1 installed"}
+
+
+def test_locked_package_lists_are_waited_for(machine: Machine) -> None:
+    machine.offer("runc")
+    (machine.root / "var/lib/apt/lists").mkdir()
+    with (machine.root / "var/lib/apt/lists/lock").open("w") as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        script = subprocess.Popen([*debian.INSTALL, "runc"], env=machine.environment, stderr=subprocess.PIPE, text=True)
+        assert "warning: waiting for another apt process\n" in script.stderr
+    script.communicate()
+    assert machine.packages == {"runc 1 installed"}
 
 
 def test_an_upgrade_keeps_an_edited_configuration_file(machine: Machine) -> None:
