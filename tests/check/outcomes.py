@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Generator
 from pathlib import Path
 from typing import Any
 
@@ -32,8 +33,8 @@ class Outcomes:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
             log = "\n".join([str(report.longreprtext), *(f"--- {name}\n{text}" for name, text in report.sections)])
-            self._write(failed=_without_group(report.nodeid), when=report.when, log=log)
-        elif report.passed and report.when == "call":
+            self._write(failed=_without_group(report.nodeid), when=getattr(report, "phase", report.when), log=log)
+        elif report.passed and report.when == "call" and type(report) is pytest.TestReport:  # not a subtest
             self._write(passed=_without_group(report.nodeid))
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
@@ -51,6 +52,24 @@ def _without_group(test: str) -> str:
     'test_a.py::test_b[c@d]'
     """
     return test.rpartition("@")[0] if test.rfind("@") > test.rfind("]") else test
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Generator[None, Any, Any]:
+    """Report what earlier tests left behind as a failed teardown, in whichever phase it appears, and despite `xfail`."""
+    report = yield
+    if call.excinfo is not None and (call.when == "teardown" or _is_leftover(call.excinfo)):
+        report.outcome, report.phase = "failed", "teardown"
+        vars(report).pop("wasxfail", None)
+    return report
+
+
+def _is_leftover(failure: pytest.ExceptionInfo[BaseException]) -> bool:
+    """An error in a destructor or a thread, or in the teardown of a fixture whose parameter changes."""
+    warnings = (pytest.PytestUnraisableExceptionWarning, pytest.PytestUnhandledThreadExceptionWarning)
+    return BaseExceptionGroup("", [failure.value]).subgroup(warnings) is not None or any(
+        entry.frame.code.raw.co_qualname == "FixtureDef.finish" for entry in failure.traceback
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:

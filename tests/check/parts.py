@@ -41,7 +41,7 @@ CORES = len(os.sched_getaffinity(0))
 # Tests with servers wait about half of their time. Each process may have a lab: memory is the limit.
 WORKERS = min(8, 2 * CORES)
 # tests/groups.py says which tests stay together, and in which order.
-ONE_QUEUE = (f"-n{WORKERS}", "--dist=loadgroup", "--no-loadscope-reorder")
+ONE_QUEUE = (f"-n{WORKERS}", "--dist=loadgroup", "--no-loadscope-reorder", "--max-worker-restart=0")
 
 LINT = "lint"
 PARTS = {

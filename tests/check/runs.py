@@ -141,7 +141,7 @@ class Run:
     @property
     def broken(self) -> bool:
         """Whether something other than a test failed: a linter, or pytest itself, which may have left tests out."""
-        unfinished = self.total > 0 and (self.ended < self.total or not self.closing())
+        unfinished = "pytest" in self.command and (self.ended < self.total or not self.closing())
         return unfinished or self.code != (1 if self.failures else 0)
 
     def stop(self) -> None:

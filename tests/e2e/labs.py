@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 
+import pytest
+
 from lab import cgroups, network
 from tests.e2e.raised import Lab, eventually, own_topology
 
@@ -39,7 +41,7 @@ class Shared:
         self._kind = ""
         self._lab: Lab | None = None
         self._raised = ExitStack()
-        self._failures: list[Exception] = []
+        self._failures: list[BaseException] = []
 
     def lab(self, kind: str, raising: Callable[[], AbstractContextManager[Lab]]) -> Lab:
         """The lab of that kind, raised unless it is up."""
@@ -52,13 +54,14 @@ class Shared:
         """Take the last lab down, and raise what went wrong when any of the labs was taken down."""
         self.take_down()
         if self._failures:
-            raise ExceptionGroup("shared labs were not left clean", self._failures)
+            raise BaseExceptionGroup("shared labs were not left clean", self._failures)
 
     def take_down(self) -> None:
         self._lab = None
         try:
             self._raised.close()
-        except Exception as failure:  # raised now, it would fail the setup of an unrelated test, whose retry passes
+        except (Exception, pytest.fail.Exception) as failure:
+            # Raised now, it would fail the setup of an unrelated test, whose retry passes.
             self._failures.append(failure)
 
 

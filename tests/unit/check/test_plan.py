@@ -95,6 +95,12 @@ LEAK = f"@pytest.fixture\ndef leaks():\n    yield{ONCE.format('leak')}"
 NOT_FORGIVEN = {
     "a teardown": f"{LEAK}def test_it(leaks): pass",
     "a teardown after a failure": f"{LEAK}def test_it(leaks):{ONCE.format('it')}",
+    "a teardown after an xfail": f"{LEAK}@pytest.mark.xfail\ndef test_it(leaks): assert False",
+    "a teardown between parameters": LEAK.replace("fixture", "fixture(scope='module', params=[1, 2])")
+    + "def test_it(leaks): pass",
+    "a file that an earlier test left open": "pytestmark = pytest.mark.filterwarnings('error')\nfiles = []\n"
+    "def test_a(): files.append(open(__file__))\ndef test_b(): files.clear()",
+    "an exit during collection": "import os\nos._exit(0)",
     "a skip on retry": f"def test_it():\n    if Path('it').exists(): pytest.skip(){ONCE.format('it')}",
     "four failures": f"def test_a():{ONCE.format('a')}def test_b():{ONCE.format('b')}",
     "a crash after a failure": "import os\ndef test_it(): os._exit(1)",
@@ -105,7 +111,7 @@ NOT_FORGIVEN = {
 def test_a_retry_does_not_hide(case: str, checked: Check) -> None:
     code, lines = checked(TESTS + NOT_FORGIVEN[case])
     assert code == 1
-    assert " passed" in lines[0] or "sim (exit 1)" in lines[0]
+    assert " passed" in lines[0] or "sim (exit " in lines[0]
 
 
 def test_a_leak_in_a_shared_lab_fails_the_teardown_and_not_the_next_test() -> None:
