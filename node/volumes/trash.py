@@ -91,7 +91,7 @@ class Trash:
             progress.device in (device, None)
             and not progress.is_empty
             and not progress.retry_at
-            and (not inodes or progress.usage is None or progress.usage[1] > 1)
+            and (progress.usage is None or progress.usage[1 if inodes else 0] > 0)
             for progress in volumes
         )
 
@@ -159,7 +159,7 @@ class Trash:
             elif progress.device is None and not progress.is_empty:
                 progress.is_empty = not await self._in_thread(trashfiles.release, trashed, self._notes)
                 progress.device = await self._in_thread(trashfiles.device_of, trashed)
-                progress.retry_at = 0.0
+                progress.retry_at, progress.usage = 0.0, None
         except (ConfigError, OSError) as error:
             self._failed(trashed, error)
             return
@@ -187,8 +187,8 @@ class Trash:
             if missing_bytes <= 0 and missing_inodes <= 0:
                 break
             size, inodes = self._usage(trashed)
-            if missing_bytes <= 0 and inodes <= 1:
-                continue  # a disk image is one file
+            if min(size, missing_bytes) <= 0 and min(inodes, missing_inodes) <= 0:
+                continue  # it would not help
             missing_bytes, missing_inodes = missing_bytes - size, missing_inodes - inodes
             victims.append(trashed)
         return victims

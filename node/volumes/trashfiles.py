@@ -51,9 +51,10 @@ def device_of(trashed: TrashedVolume) -> int:
 
 
 def usage(trashed: TrashedVolume) -> tuple[int, int]:
-    """The bytes and inodes that erasing a volume would free."""
+    """The bytes and inodes that erasing a volume would free, not counting its own inode."""
     image = staging.image_at(Path(trashed.path))
-    return (image.stat().st_blocks * 512, 1) if image.exists() else tree_size(Path(trashed.path))
+    size, inodes = (image.stat().st_blocks * 512, 1) if image.exists() else tree_size(Path(trashed.path))
+    return size, inodes - 1
 
 
 def erase(trashed: TrashedVolume, notes: Path) -> str:

@@ -201,3 +201,11 @@ async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkey
     host.trashed["pvc-1"] = trashed
     await until(lambda: not host.trashed, "the record is gone")
     assert list(host.parent.iterdir()) == []
+
+
+async def test_a_low_disk_spares_a_volume_whose_own_disk_is_not_mounted(host: Host) -> None:
+    host.trashed["pvc-1"] = host.deleted("pvc-1")
+    mounts.unmount(host.parent)
+    mounts.mount_tmpfs(host.parent, "size=1m")
+    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=False), "evictions may begin")
+    assert (list(host.trashed), host.reasons()) == (["pvc-1"], [])
