@@ -10,19 +10,22 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.raised import eventually
-from tests.provisioning.plays import PLAY_S, ROOT, Site
+from tests.provisioning.plays import PLAY_S, ROOT, Played, Site
 
 pytestmark = pytest.mark.timeout(3 * PLAY_S)
 HOSTS = (1, 1)
+GUESTBOOK = str(ROOT / "examples" / "guestbook")
 TAKEN = "172.29.0.50"  # an address that two hosts have
 
 
 def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: Site) -> None:
     control, node = (*site.topology.controls, *site.topology.workers)
-    site.on(control, "mkdir -p /etc/steersman && echo 'other 0123456789ab' >/etc/steersman/cluster")
+    site.on(control, "mkdir /etc/other && echo 'other 0123456789ab' >/etc/other/cluster")
     right = site.inventory
     site.inventory = copy.deepcopy(right)
     site.inventory["all"]["children"]["control"]["hosts"][control.name]["steersman_address"] = TAKEN
+    # Other directories than those of the cluster that the other tests install.
+    site.inventory["all"]["vars"] |= {"steersman_etc": "/etc/other", "steersman_home": "/opt/other"}
     for host in (control, node):
         site.on(host, f"ip address add {TAKEN}/24 dev eth0")
     try:
@@ -31,7 +34,7 @@ def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: 
         site.inventory = right
         for host in (control, node):
             site.on(host, f"ip address delete {TAKEN}/24 dev eth0")
-        site.on(control, "rm -r /etc/steersman")
+        site.on(control, "rm -r /etc/other")
 
     assert result.code != 0
     assert set(result.changed.values()) == {0}
@@ -40,7 +43,7 @@ def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: 
     for problem in ("is older than 99.0", "its clock is ", "MiB are required", "the cluster other 0123456789ab"):
         assert problem in result.one_line
     assert f"on its network also has the address {TAKEN}" in result.one_line
-    assert site.on(node, "ls /opt; ls /etc/steersman 2>/dev/null || true") == ""
+    assert site.on(node, "ls -d /opt/other /etc/other 2>/dev/null || true") == ""
 
 
 def test_a_wrong_inventory_and_an_unreachable_host_are_named(site: Site) -> None:
@@ -49,10 +52,10 @@ def test_a_wrong_inventory_and_an_unreachable_host_are_named(site: Site) -> None
         site.inventory = copy.deepcopy(right)
         hosts = site.inventory["all"]["children"]["nodes"]["hosts"]
         hosts["node-2"] = dict(hosts["node-1"])
-        result = site.play("site.yml")
+        result = site.play("site.yml", "--limit", "node-2")
         assert "node-2: another host of the inventory has the address" in result.one_line
         hosts["node-2"] = {"ansible_host": "172.29.0.199", "steersman_address": "172.29.0.199"}
-        result = site.play("site.yml", "--timeout", "3")
+        result = site.play("site.yml", "--timeout", "3", "--limit", "nodes")
         assert result.code != 0
         assert result.failed["node-2"] == 1
         assert set(result.changed.values()) == {0}
@@ -60,36 +63,36 @@ def test_a_wrong_inventory_and_an_unreachable_host_are_named(site: Site) -> None
         site.inventory = right
 
 
-def test_one_play_makes_a_cluster_and_a_second_run_changes_nothing(site: Site) -> None:
+@pytest.fixture(scope="module")
+def installed(site: Site) -> None:
     site.must_play("site.yml")
+
+
+@pytest.fixture(scope="module")
+def deployed(site: Site, installed: None) -> Played:
+    return site.must_play("deploy-app.yml", app=GUESTBOOK)
+
+
+@pytest.mark.usefixtures("installed")
+def test_one_play_makes_a_cluster_and_a_second_run_changes_nothing(site: Site) -> None:
     nodes = site.steer("get", "nodes", "-o", "name").split()
     assert nodes == ["node/node-1"]
+    assert "--initial-cluster" not in site.on(site.topology.controls[0], "cat /etc/steersman/first-start")
     again = site.must_play("site.yml")
     assert set(again.changed.values()) == {0}, again.output
 
 
-@pytest.fixture
-def installed(site: Site) -> None:
-    """The cluster of the test above, for a test that runs without it."""
-    if not site.on(site.topology.controls[0], "ls /etc/steersman 2>/dev/null || true"):
-        site.must_play("site.yml")
-
-
-@pytest.mark.usefixtures("installed")
-def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Site) -> None:
-    guestbook = str(ROOT / "examples" / "guestbook")
-    assert site.must_play("deploy-app.yml", app=guestbook).changed["localhost"] == 1
-    assert "1/1" not in site.steer("get", "deployments", "frontend")  # it has three replicas, and all of them are there
+def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Site, deployed: Played) -> None:
+    assert deployed.changed["localhost"] == 1
     assert "3/3" in site.steer("get", "deployments", "frontend")
-    assert site.must_play("deploy-app.yml", app=guestbook).changed["localhost"] == 0
+    assert site.must_play("deploy-app.yml", app=GUESTBOOK).changed["localhost"] == 0
     missing = site.play("deploy-app.yml", app=str(Path("/no/such/app")))
     assert missing.code != 0
     assert "Not found: /no/such/app" in missing.one_line
 
 
-@pytest.mark.usefixtures("installed")
+@pytest.mark.usefixtures("deployed")
 def test_an_ingress_is_served_with_what_the_release_holds(site: Site) -> None:
-    site.steer("apply", "-f", str(ROOT / "examples" / "guestbook"))
     site.steer("create", "ingress", "guestbook", "--rule", "guestbook.example/*=frontend:80")
     ask = f"curl -s -m 5 -H 'Host: guestbook.example' http://{site.topology.workers[0].address}/ || true"
     eventually(lambda: "Welcome" in site.on(site.topology.controls[0], ask), "the guestbook opens", every=0.5)
