@@ -8,6 +8,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests import groups
+from tests.check.parts import ROOT
 from tests.patience import TEST_S
 
 # Unit tests are not retried, so neither chance nor a busy machine may decide their result.
@@ -16,6 +17,7 @@ settings.load_profile("steersman")
 os.environ.setdefault("PYTEST_TIMEOUT", f"{TEST_S:.0f}")  # read by pytest-timeout after this file
 os.environ["STEERSMAN_OFFLINE"] = "1"  # only labs inside a test world (tests/world) are online
 os.environ.setdefault("STEERSMAN_BUILDER", "buildah")  # a Docker daemon is outside the test world
+os.environ["PATH"] += f":{ROOT}/.tools/kubectl/usr/bin"  # scripts/setup unpacks it on a machine without kubectl
 pytest.register_assert_rewrite("tests.unit.control.store.conformance", "tests.e2e.labs")
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 INSTALL: Final = ("bash", str(Path(__file__).with_name("install-packages.sh")))
-NOTICES: Final = ("Adding ", "Upgrading ", "Running ", "Continue? ", "warning: ")  # lines that are shown at once
+_NOTICES: Final = ("Adding ", "Upgrading ", "Running ", "Continue? ", "warning: ")  # lines that are shown at once
 
 
 def can_install() -> bool:
@@ -32,7 +32,7 @@ def install(*packages: str) -> str:
     with subprocess.Popen((*INSTALL, flag, *packages), stdin=stdin, stderr=subprocess.PIPE, text=True) as script:
         assert script.stderr is not None
         for line in script.stderr:
-            if line.startswith(NOTICES):
+            if line.startswith(_NOTICES):
                 print(line, end="", file=sys.stderr)
             else:
                 errors.append(line)

@@ -254,7 +254,6 @@ steersman.csivolumes.attachment_name: '(driver, handle, node)'
 steersman.csivolumes.name_on_node: '(driver, handle)'
 steersman.debian: module
 steersman.debian.INSTALL: value
-steersman.debian.NOTICES: value
 steersman.debian.can_install: ()
 steersman.debian.install: (*packages)
 steersman.deprecation: module
