@@ -6,6 +6,7 @@ import asyncio
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -385,7 +386,10 @@ def test_bad_flags_are_reported_with_their_remedy(control, changes, message):
 
 def test_a_port_in_use_is_reported(control, tmp_path):
     member = control.members[0]
-    result = steer_control(*member.argv("--data-dir", str(tmp_path), "--raft-listen", "127.0.0.1:1"))
+    pki = shutil.copytree(member.pki, tmp_path / "pki", ignore=shutil.ignore_patterns("membership.json"))
+    result = steer_control(
+        *member.argv("--data-dir", str(tmp_path / "data"), "--pki-dir", str(pki), "--raft-listen", "127.0.0.1:1")
+    )
     assert result.returncode == 1
     assert f"cannot listen on {member.grpc}: the port is in use" in result.stderr
     assert "Traceback" not in result.stderr

@@ -24,11 +24,15 @@ async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(wor
     def serving(name: str) -> int:
         return world.member(name).text().count("opened a session")
 
+    async def followers_serve() -> bool:  # the leader may change while the members start
+        leader = await world.led(*NAMES)
+        return all(f"member {name} serves node" in world.member(leader).text() for name in NAMES if name != leader)
+
     for name in NAMES:
         start(name)
+    await world.until(followers_serve)
     leader = await world.led(*NAMES)
     followers = [name for name in NAMES if name != leader]
-    await world.until(lambda: all(f"member {name} serves node" in world.member(leader).text() for name in followers))
     clock, record = SystemClock(), Record()
     authority = PkiFolder(world.member(leader).pki).authority(clock)
     _Session.dialling = asyncio.Semaphore(8)

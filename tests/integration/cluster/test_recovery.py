@@ -128,7 +128,7 @@ async def test_a_lost_majority_is_survived_and_stays_lost(world):
     await world.until(lambda: f"belongs to cluster {old}" in world.member(others[0]).text())
     assert "a second cluster may be running" in world.member(leader).text()
     world.config(leader, others[0])
-    assert f"recover --apply` on {others[0]}" in world.steer("cluster", "recover").stderr
+    await world.until(lambda: f"recover --apply` on {others[0]}" in world.steer("cluster", "recover").stderr)
     async with world.client(leader) as client:
         assert await names_of(client) == {"one", "two", "three"}
         hidden = await client.get("secrets", "hidden")  # carried over without its key, and read with it

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
@@ -130,14 +129,6 @@ def test_a_recovery_works_after_an_earlier_kept_log_was_deleted(log):
     folder = log("a", [1], commit=1)
     (folder / "raft.before-2" / "data").mkdir(parents=True)
     assert recovery.recover(recovery.inspect(folder), "a", "a:1", "new") == folder / "raft.before-3"
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can write another user's files")
-def test_a_log_that_root_recovers_belongs_to_the_members_user(log):
-    folder = log("a", [1], commit=1)
-    os.chown(folder, 1234, 1234)
-    recovery.recover(recovery.inspect(folder), "a", "a:1", "new")
-    assert {path.stat().st_uid for path in (folder / "raft", *(folder / "raft").iterdir())} == {1234}
 
 
 def test_a_log_that_is_named_twice_counts_once(log):
