@@ -148,8 +148,12 @@ class Parts:
             self.sleep,
         )
         self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir)
+
+        async def make_room(volume: PersistentVolume) -> None:
+            await self.trash.make_room(volume)  # the trash is built later
+
         self.local_volumes = ProvisionedVolumes(
-            assignments.volumes, self.volumes.made, self.status_changed, in_thread, self.sleep, copy_failed
+            assignments.volumes, self.volumes.made, self.status_changed, in_thread, self.sleep, copy_failed, make_room
         )
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
@@ -313,7 +317,7 @@ class Parts:
             stored=partial(volumes_on_disk, self.volumes.made),
         )
         self.pages = Pages(self.metrics, reader, sources)
-        volume_streams = VolumeStreams(self.assignments, self.volumes.made, config.cgroup_parent)
+        volume_streams = VolumeStreams(self.assignments, self.volumes.made, config.cgroup_parent, self.trash.make_room)
         inspections = InspectionServer(
             self.workers.find,
             self.pod_host.checkpoint.directory,

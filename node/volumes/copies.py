@@ -28,8 +28,12 @@ def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatt
     if formatted:
         diskimage.mount(original, place, 0)
     fresh = image.with_name(f".{image.name}")
-    with freezing.frozen([place], notes) if formatted else flushed(diskimage.attach(original)):
-        run(*COPY, str(original), str(fresh))
+    try:
+        with freezing.frozen([place], notes) if formatted else flushed(diskimage.attach(original)):
+            run(*COPY, str(original), str(fresh))
+    except OSError:
+        fresh.unlink(missing_ok=True)  # it may have filled the disk
+        raise
     fresh.rename(image)
 
 

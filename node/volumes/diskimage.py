@@ -68,7 +68,7 @@ def create(image: Path, size: int, *, formatted: bool) -> None:
     fresh = image.with_name(f".{image.name}")
     fresh.unlink(missing_ok=True)
     with open(fresh, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.truncate(_with_overhead(size) if formatted else _in_blocks(size))
+        file.truncate(file_size(size, formatted=formatted))
     if formatted:
         journal = f"size={_journal(size) // MEBIBYTE}"
         zeroed = "lazy_itable_init=0,lazy_journal_init=1"  # what was never written reads as zeros already
@@ -90,6 +90,11 @@ def create(image: Path, size: int, *, formatted: bool) -> None:
             str(fresh),
         )
     fresh.rename(image)
+
+
+def file_size(size: int, *, formatted: bool) -> int:
+    """The size of a new image that holds `size` bytes."""
+    return _with_overhead(size) if formatted else _in_blocks(size)
 
 
 def _in_blocks(size: int) -> int:

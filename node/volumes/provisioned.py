@@ -23,7 +23,7 @@ import logging
 import shutil
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -64,6 +64,8 @@ RETRY_S: Final = 10.0  # after a directory could not be deleted
 RESERVED_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
 # By directory name: several of its pods may begin at once.
 _volume_locks: defaultdict[str, threading.RLock] = defaultdict(threading.RLock)
+
+MakeRoom = Callable[[PersistentVolume], Coroutine[Any, Any, None]]  # see `Trash.make_room`
 
 
 def volume_lock(volume: PersistentVolume) -> threading.RLock:
@@ -228,6 +230,12 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
         record_layout(volume, notes)
 
 
+def _will_copy_image(volume: PersistentVolume, notes: Path) -> bool:
+    """Whether `copy` would write a new image."""
+    original = _image_at(Path(volume.metadata.annotations[COPY_OF]))
+    return not expected_layout(volume, notes) and not image_of(volume).exists() and original.exists()
+
+
 def _copy_directory(volume: PersistentVolume, original: Path) -> None:
     path = path_of(volume)
     fresh = path.with_name(f".{path.name}")
@@ -333,6 +341,7 @@ class ProvisionedVolumes:
         in_thread: InThread,
         sleep: Sleep,
         failed: Callable[[PersistentVolume, str], None],
+        make_room: MakeRoom,
     ) -> None:
         self._volumes = volumes
         self._notes = notes
@@ -340,6 +349,7 @@ class ProvisionedVolumes:
         self._in_thread = in_thread
         self._sleep = sleep
         self._failed = failed
+        self._make_room = make_room
         self._gone: set[str] = set()  # uids of those that are deleted
         self._copied: set[str] = set()  # and of copies that are whole
         self._copying = ""  # the one that is made now
@@ -374,6 +384,8 @@ class ProvisionedVolumes:
                     continue
                 self._copying = volume.uid
                 try:
+                    if await self._in_thread(_will_copy_image, volume, self._notes):
+                        await self._make_room(volume)
                     await self._in_thread(copy, volume, self._notes)
                 except (ConfigError, OSError) as error:
                     self._failed(volume, str(error))

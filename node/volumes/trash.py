@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import shutil
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -21,7 +22,7 @@ from node.events import EventRecorder
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, trashfiles
+from node.volumes import diskimage, provisioned, quota, trashfiles
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 from steersman.clock import Clock
@@ -80,6 +81,7 @@ class Trash:
         self._progress: dict[str, _Progress] = defaultdict(_Progress)  # by UID
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
+        self._requests: list[tuple[int, int]] = []  # the device and the bytes that each `make_room` waits for
 
     def can_free(self, device: int, inodes: bool) -> bool:
         """Whether a shortage of space or `inodes` on a disk is still for the trash to resolve, and not for an eviction."""
@@ -94,6 +96,28 @@ class Trash:
             and (progress.usage is None or progress.usage[1 if inodes else 0] > 0)
             for progress in volumes
         )
+
+    async def make_room(self, volume: PersistentVolume) -> None:
+        """Wait until the disk can take a new image of a reserved volume, unless the trash cannot help. Raises OSError."""
+        candidates = [
+            trashed for trashed in self._unused() if not trashed.is_shared and not self._progress[trashed.uid].is_empty
+        ]
+        if not candidates or not _must_reserve(volume):
+            return
+        directory, device, needed = await self._in_thread(_new_reservation, volume)
+        if needed > await self._in_thread(lambda: _free(directory) + self._erasable(device, candidates)):
+            return
+        deadline = self._clock.monotonic() + STALLED_S
+        self._requests.append((device, needed))
+        try:
+            while (
+                await self._in_thread(_free, directory) < needed
+                and self.can_free(device, inodes=False)
+                and self._clock.monotonic() < deadline
+            ):
+                await self._sleep(TICK_S)
+        finally:
+            self._requests.remove((device, needed))
 
     async def run(self) -> None:
         """Work until cancelled. Each shared directory has its own task, because its server may hang."""
@@ -135,7 +159,7 @@ class Trash:
                 self._failed(candidates[0], error)
                 self._progress[candidates[0].uid].device = None
             else:
-                await self._make_room(victims)
+                await self._erase_early(victims)
 
     async def _advance(self, trashed: TrashedVolume, *, needs_space: bool = False) -> None:
         """Do what a volume's state asks for. Reports are repeated until the TrashedVolume is gone."""
@@ -178,9 +202,10 @@ class Trash:
         margin = max(diskimage.MINIMUM_ROOM, min(MARGIN_BYTES_MAX, MARGIN_SHARE * disk.f_blocks * disk.f_frsize))
         missing_bytes = least_bytes + margin - free
         missing_inodes = least_inodes + min(MARGIN_INODES_MAX, MARGIN_SHARE * disk.f_files) - disk.f_favail
-        for needed in map(partial(_waiting_reservation, device), volumes):
+        requested = [size for requested_device, size in list(self._requests) if requested_device == device]
+        for needed in (*requested, *map(partial(_waiting_reservation, device), volumes)):
             # A reservation that would fail anyway is no reason to erase anything.
-            if free < needed <= free + sum(self._usage(trashed)[0] for trashed in candidates):
+            if free < needed <= free + self._erasable(device, candidates):
                 missing_bytes = max(missing_bytes, needed - free)
         victims = []
         for trashed in candidates:
@@ -193,12 +218,20 @@ class Trash:
             victims.append(trashed)
         return victims
 
+    def _erasable(self, device: int, candidates: Iterable[TrashedVolume]) -> int:
+        """How many bytes erasing these volumes would free on a disk. Blocks."""
+        total = 0
+        for trashed in candidates:
+            with suppress(OSError):
+                total += self._usage(trashed)[0] if trashfiles.device_of(trashed) == device else 0
+        return total
+
     def _usage(self, trashed: TrashedVolume) -> tuple[int, int]:
         progress = self._progress.get(trashed.uid) or _Progress()
         progress.usage = progress.usage or trashfiles.usage(trashed)
         return progress.usage
 
-    async def _make_room(self, victims: Sequence[TrashedVolume]) -> None:
+    async def _erase_early(self, victims: Sequence[TrashedVolume]) -> None:
         if not victims:
             return
         for trashed in victims:
@@ -236,10 +269,28 @@ class Trash:
             self._events.about(claim, reason, message, warning=True)  # its users cannot read the node's events
 
 
+def _free(directory: Path) -> int:
+    return shutil.disk_usage(directory).free
+
+
+def _must_reserve(volume: PersistentVolume) -> bool:
+    size = volume.metadata.annotations.get(local.SIZE)
+    return local.is_local(volume) and "local" in volume.spec and size == local.RESERVED
+
+
+def _new_reservation(volume: PersistentVolume) -> tuple[Path, int, int]:
+    """An existing directory on a volume's disk, its device, and the bytes that a new image of the volume reserves."""
+    directory = next(parent for parent in provisioned.path_of(volume).parents if parent.exists())
+    formatted = not provisioned.is_block(volume)
+    has_no_image = diskimage.missing() or (formatted and quota.available(directory))
+    size = 0 if has_no_image else diskimage.file_size(provisioned.size_of(volume), formatted=formatted)
+    return directory, directory.stat().st_dev, size
+
+
 def _waiting_reservation(device: int, volume: PersistentVolume) -> int:
     """How many bytes a volume must reserve on a disk before its pod can start."""
-    if local.is_local(volume) and volume.metadata.annotations.get(local.SIZE) == local.RESERVED:
+    if _must_reserve(volume):
         with suppress(OSError):
-            if "local" in volume.spec and (image := provisioned.image_of(volume)).stat().st_dev == device:
+            if (image := provisioned.image_of(volume)).stat().st_dev == device:
                 return diskimage.unallocated(image)
     return 0

@@ -49,9 +49,10 @@ class Restore:
             self._check_unused()
 
     @contextmanager
-    def directory(self) -> Iterator[Path]:
+    def directory(self, make_room: Callable[[], None]) -> Iterator[Path]:
         """The empty directory to unpack the archive into. Raises ConfigError, OSError."""
         self._check()
+        make_room()  # after the check: a refused restore must not empty the trash
         with staging.staged(self._path, "restore", self._notes) as path:
             if provisioned.is_block(self._volume):
                 make_directory(path.parent, Path(path.anchor))

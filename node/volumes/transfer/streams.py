@@ -58,12 +58,13 @@ class _BlockingPeer:
         self.closed = False
 
     def send(self, frame: Frame) -> None:
-        self._wait(lambda: self._peer.send(frame))
+        self.wait(lambda: self._peer.send(frame))
 
     def receive(self) -> Frame:
-        return self._wait(self._peer.receive)
+        return self.wait(self._peer.receive)
 
-    def _wait(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def wait(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Run a coroutine in the event loop, and cancel it if the stream closes."""
         if not self.closed:
             future = asyncio.run_coroutine_threadsafe(call(), self._loop)
             while not self.closed and not self._peer.gone.is_set():
@@ -76,10 +77,13 @@ class _BlockingPeer:
 class VolumeStreams:
     """The volume transfers of one node. `notes` is the directory of notes about its volumes."""
 
-    def __init__(self, assignments: Assignments, notes: Path, cgroup_parent: str) -> None:
+    def __init__(
+        self, assignments: Assignments, notes: Path, cgroup_parent: str, make_room: provisioned.MakeRoom
+    ) -> None:
         self._assignments = assignments
         self._notes = notes
         self._cgroup_parent = cgroup_parent
+        self._make_room = make_room
         self._busy: set[Path] = set()
         self._busy_changed = threading.Condition()
 
@@ -159,7 +163,7 @@ class VolumeStreams:
 
     def _import(self, volume: PersistentVolume, peer: _BlockingPeer, *, overwrite: bool) -> None:
         restore = Restore(volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite)
-        with restore.directory() as directory:
+        with restore.directory(lambda: peer.wait(lambda: self._make_room(volume))) as directory:
             peer.send(Frame(volumes_ready=pb.VolumesReady()))
             digest = hashlib.sha256()
             with _tar(archives.extract_command(directory, block=provisioned.is_block(volume))) as (tar_input, _):

@@ -12,6 +12,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -58,7 +59,7 @@ class Peer:
 class Host:
     def __init__(self, directory: Path) -> None:
         self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
-        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere")
+        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere", AsyncMock())
 
     def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
         name = f"pvc-{number:08d}-0000-0000-0000-000000000000"

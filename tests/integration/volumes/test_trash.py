@@ -16,11 +16,13 @@ from node.host.isolation import in_thread
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, health, provisioned, shared, staging, trashfiles
+from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.trash import Trash
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import RESTORED_FROM, TrashedVolume
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from tests.integration.volumes import test_transfer
 from tests.integration.volumes.test_health import small_disk
 from tests.integration.volumes.test_sizes import MIB, Disk, disk, free  # noqa: F401 - disk is a fixture
 from tests.patience import until
@@ -189,6 +191,59 @@ async def test_a_reservation_gets_space_unless_it_can_never_fit(host: Host) -> N
     await until(host.reasons, "an event")
     assert host.file_in(host.volumes["fits"]).exists()
     assert host.names() == ["pvc-2"]
+
+
+@pytest.mark.parametrize(
+    ("size", "has_data", "refusal"),
+    [("72Mi", False, ""), ("1Gi", False, "MiB more"), ("72Mi", True, "already has data")],
+)
+async def test_a_restore_or_move_gets_space_unless_it_would_fail_anyway(
+    host: Host, tmp_path: Path, size: str, has_data: bool, refusal: str
+) -> None:
+    transfers = test_transfer.Host(tmp_path / "source")
+    source = transfers.document(1, watched=True)
+    (transfers.mount(source) / "rows").write_text("kept")
+    archive = await transfers.export(source)
+    transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash.make_room)
+    host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2")}
+    target = host.volume(source["metadata"]["name"], "image", size)
+    if has_data:
+        provisioned.path_of(target).mkdir()
+    answer = await transfers.restore(target.to_dict(), archive)
+    if refusal:
+        assert refusal in answer
+        assert list(host.trashed) == ["pvc-1", "pvc-2"]
+    else:
+        assert answer == ""
+        assert host.file_in(target).read_text() == "kept"
+
+
+def clone_of_40_mebibytes(host: Host) -> PersistentVolume:
+    host.file_in(host.volume("original", "block", "40Mi")).write_bytes(b"x" * 40 * MIB)
+    clone = host.volume("clone", "block", "40Mi")
+    clone.metadata.annotations[local.COPY_OF] = str(host.parent / "original")
+    return clone
+
+
+async def test_a_clone_gets_space_at_the_first_attempt(host: Host) -> None:
+    host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2", "pvc-3")}
+    host.volumes["clone"], failed = clone_of_40_mebibytes(host), Mock()
+    volumes = provisioned.ProvisionedVolumes(
+        host.volumes, host.notes, Mock(), in_thread, asyncio.sleep, failed, host.trash.make_room
+    )
+    volumes.wake()
+    copying = asyncio.create_task(volumes.copy())
+    await until(lambda: volumes.names() or failed.called, "the attempt ends")
+    copying.cancel()
+    failed.assert_not_called()
+
+
+async def test_a_clone_that_does_not_fit_gives_its_space_back(host: Host) -> None:
+    clone = clone_of_40_mebibytes(host)
+    host.leave_free(30)
+    with pytest.raises(OSError, match="No space left"):
+        provisioned.copy(clone, host.notes)
+    assert free(host.parent) > 29 * MIB
 
 
 async def test_the_next_agent_finishes_an_interrupted_erasure(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -72,7 +73,9 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
     def report(volume: PersistentVolume, why: str) -> None:
         failed.put_nowait((volume.name, why))
 
-    made = provisioned.ProvisionedVolumes(volumes, notes, changed.set, asyncio.to_thread, asyncio.sleep, report)
+    made = provisioned.ProvisionedVolumes(
+        volumes, notes, changed.set, asyncio.to_thread, asyncio.sleep, report, AsyncMock()
+    )
     assert made.names() == [name_on_node("pvc-1")]
     copying = asyncio.create_task(made.copy())
     made.wake()
@@ -96,7 +99,7 @@ async def test_a_new_volume_is_reported_while_another_one_is_deleted(
         await asyncio.Event().wait()
 
     made = provisioned.ProvisionedVolumes(
-        volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print
+        volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print, AsyncMock()
     )
     running = asyncio.create_task(made.run())
     made.wake()
