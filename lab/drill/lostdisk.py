@@ -6,7 +6,6 @@ reinstallation, so only the control plane can know that there was data.
 
 from __future__ import annotations
 
-import asyncio
 import shutil
 import time
 from collections.abc import Callable
@@ -68,10 +67,9 @@ def eventually(condition: Callable[[], object]) -> bool:
 class _LostDisk:
     """One run, in its own namespace."""
 
-    def __init__(self, topology: Topology, client: Client, config: Path | None, namespace: str) -> None:
+    def __init__(self, topology: Topology, client: Client, namespace: str) -> None:
         self._topology = topology
         self._client = client
-        self._config = config
         self._namespace = namespace
         self._container = ""  # the one that last said what it found
 
@@ -109,12 +107,11 @@ class _LostDisk:
             for file in (f"volumes/{volume}.img", f"volumes/.{volume}.json", f"{PROVISIONED_RECORDS}/{volume}"):
                 (state / file).unlink(missing_ok=True)
 
-    async def _accept_loss(self) -> bool:
-        async with AsyncClient.connect(self._topology.name, path=self._config) as client:
-            volume = recovery.select((await list_volumes(client)).volumes, CLAIM, self._namespace, orphans_first=False)
-            if volume.status == MISSING:
-                await recovery.accept_loss(client, volume)
-            return volume.status == MISSING
+    async def _accept_loss(self, client: AsyncClient) -> bool:
+        volume = recovery.select((await list_volumes(client)).volumes, CLAIM, self._namespace, orphans_first=False)
+        if volume.status == MISSING:
+            await recovery.accept_loss(client, volume)
+        return volume.status == MISSING
 
     def run(self, image: str, progress: Progress) -> Verdict:
         self._client.apply([database(image)], namespace=self._namespace, check=True)
@@ -138,7 +135,7 @@ class _LostDisk:
             started = self._rows_found() is not None
         waits = self._pod_waits() and not started
 
-        accepted = asyncio.run(self._accept_loss())
+        accepted = self._client.call(self._accept_loss)
         progress("the loss is accepted" if accepted else "there is no loss to accept")
         rows = self._next_start() if accepted else None
         resumed = rows == 0 and eventually(lambda: not self._reported())
@@ -171,7 +168,7 @@ def run(topology: Topology, config: Path | None, image: str, progress: Progress)
     with Client.connect(topology.name, path=config) as client:
         client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
         try:
-            return _LostDisk(topology, client, config, namespace).run(image, progress)
+            return _LostDisk(topology, client, namespace).run(image, progress)
         except KeyboardInterrupt:
             return Verdict(NAME, topology.name, "", 0.0, True, ())
         finally:

@@ -6,12 +6,10 @@ random and are written from outside the pod, so only a restore can bring them ba
 
 from __future__ import annotations
 
-import asyncio
 import tempfile
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from lab import cluster
 from lab.drill.lostdisk import POD, ROWS, database, eventually
@@ -24,12 +22,9 @@ from steersman._backup.claims import VolumeRestorer
 from steersman._backup.create import Creator
 from steersman._backup.restic import BackupError, Restic
 from steersman._backup.restore import Restorer
-from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.images.cluster_registry import ClusterRegistry
 from steersman.types import Pod
-
-T = TypeVar("T")
 
 NAME: Final = "restore-backup"
 MAX_FREEZE_S: Final = 60
@@ -72,15 +67,8 @@ def judge(written: list[str], restored: list[str], problems: list[str]) -> tuple
 def _drill(
     topology: Topology, client: Client, restic: Restic, namespace: str, image: str, progress: Progress
 ) -> Verdict:
-    def call(work: Callable[[AsyncClient], Awaitable[T]]) -> T:
-        async def connected() -> T:
-            async with cluster.connect(topology) as async_client:
-                return await work(async_client)
-
-        return asyncio.run(connected())
-
     def shell(script: str, stdin: bytes | None = None) -> list[str]:
-        result = call(lambda api: streams.run(api, POD, ["sh", "-c", script], namespace=namespace, stdin=stdin))
+        result = client.call(lambda api: streams.run(api, POD, ["sh", "-c", script], namespace=namespace, stdin=stdin))
         return result.stdout.decode().split()
 
     def is_running() -> bool:
@@ -103,7 +91,7 @@ def _drill(
 
     steps, fault = _Steps(progress), f"the namespace {namespace} is deleted with its volume"
     with ClusterRegistry.of(cluster.access(topology)) as registry:
-        manifest, _ = call(
+        manifest, _ = client.call(
             lambda api: Creator(api, registry, restic, topology.name, steps, MAX_FREEZE_S, namespace).run()
         )
         client.delete("namespaces", namespace)
@@ -113,7 +101,7 @@ def _drill(
         began = CLOCK.monotonic()
         backup = catalog.open_backup(restic, manifest.id)
         failures = [*manifest.failed, *catalog.verify(backup, steps)]
-        failures += call(
+        failures += client.call(
             lambda api: Restorer(VolumeRestorer(api, backup, steps), registry).namespace(namespace, "")
         ).failed
     restored = shell(f"cat {FILE}") if not failures and eventually(is_running) else []

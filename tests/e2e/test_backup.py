@@ -132,6 +132,9 @@ def test_permission_to_read_everything_includes_neither_keys_nor_volume_data(
 
 
 def test_the_drill_restores_its_rows(lab: Lab) -> None:
-    verdict = json.loads(lab.steer("drill", "restore-backup", "--name", lab.topology.name, "-o", "json"))
+    done = lab.run("drill", "restore-backup", "--name", lab.topology.name, "-o", "json")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "Traceback" not in done.stderr
+    verdict = json.loads(done.stdout)
     assert verdict["kept"]
     assert verdict["promises"][1]["figures"] == {"rows": 1000}
