@@ -98,14 +98,14 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> tuple[str, str]
     )
     volume = view.get(PersistentVolume, "", name)
     if volume is None:
-        if not view.is_missing(PersistentVolume, "", name):
-            return None
+        from_trash = (
+            f"if `steer volume list` shows it in the trash, run `steer volume restore {name} -n {claim.namespace}`"
+        )
+        if view.is_missing(PersistentVolume, "", name):
+            return f"{cause}, which does not exist", f"{from_trash}. Otherwise its data is gone: {restore}"
         return (
-            f"{cause}, which does not exist",
-            (
-                f"if `steer volume list` shows it in the trash, run `steer volume restore {name}`. "
-                f"Otherwise its data is gone: {restore}"
-            ),
+            f"{cause}, which was deleted or cannot be bound (you may not read PersistentVolumes)",
+            f"{from_trash}. Otherwise ask an administrator whether it exists. If it was erased, {restore}",
         )
     owner = volume.spec.claim_ref
     if owner is None or owner.uid in ("", claim.uid) or (owner.namespace, owner.name) != (claim.namespace, claim.name):
@@ -139,7 +139,9 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
             grade=Grade.FINE, state=f"is bound to volume {claim.spec.volume_name}{place}", findings=_users(view, claim)
         )
     elif named := of_named_volume(view, claim):
-        yield Explanation(grade=Grade.WRONG, state=STATE, cause=named[0], remedy=named[1])
+        yield Explanation(
+            grade=Grade.WRONG, state=STATE, cause=named[0], remedy=named[1], findings=warnings(view, claim)
+        )
     else:
         yield _unbound(view, claim)
 
@@ -175,6 +177,8 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
                 remedy="this is normal: create a pod that uses the claim",
                 findings=notes,
             )
+    if name and storage_class is None:
+        return _of_hidden_class(view, claim, notes)
     if storage_class is None or storage_class.provisioner == NO_PROVISIONER:
         return Explanation(
             grade=Grade.WRONG,
@@ -202,6 +206,22 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
         remedy=""
         if storage_class.provisioner == PROVISIONER
         else f"if this persists, check that the driver {who} is running",
+        findings=notes,
+    )
+
+
+def _of_hidden_class(view: View, claim: PersistentVolumeClaim, notes: tuple[Finding, ...]) -> Explanation:
+    """Only the claim's events can explain it to a user who may not read its StorageClass."""
+    reason = notes[0].text if notes else f"you may not read its StorageClass {claim.spec.storage_class_name}"
+    remedy = f"ask an administrator to run `steer why pvc/{claim.name} -n {claim.namespace}`"
+    is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
+    if not (notes or is_used):
+        remedy = f"create a pod that uses the claim, because many classes wait for one. Otherwise {remedy}"
+    return Explanation(
+        grade=Grade.WRONG if notes else Grade.WAITING,
+        state=STATE,
+        cause=f"PersistentVolumeClaim {claim.name} has no volume yet ({reason})",
+        remedy=remedy,
         findings=notes,
     )
 

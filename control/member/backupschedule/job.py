@@ -10,6 +10,7 @@ import asyncio
 import datetime as dt
 import json
 import os
+import shlex
 import shutil
 import signal
 import sys
@@ -27,7 +28,7 @@ from control.ca.files import PkiFolder
 from control.identity import MASTERS
 from control.member.backupschedule.process import STOP_S, Report, Request
 from control.member.backupschedule.settings import WRITABLE_DIRECTORY, sftp_server
-from steersman._backup import catalog
+from steersman._backup import catalog, ownership
 from steersman._backup.create import Creator
 from steersman._backup.restic import BackupError, Restic
 from steersman._backup.selection import OPT_OUT, label
@@ -177,6 +178,11 @@ def _check_directory(request: Request, path: Path, reporter: Reporter) -> None:
         tempfile.TemporaryFile(dir=path).close()
     except OSError as error:
         raise BackupError(f"the member cannot write to {path}: {error.strerror}. {WRITABLE_DIRECTORY}") from None
+    if file := next(ownership.unreadable(path), None):
+        raise BackupError(
+            f"the member cannot read {file}. If another user is writing to the repository, wait until that has finished. "
+            f"Otherwise run `sudo chown -R {os.getuid()} {shlex.quote(str(path))}`"
+        )
     if path.stat().st_dev == Path(request.data_dir).stat().st_dev:
         reporter.warnings.append(f"{path} is on the same disk as the member's data, and would be lost with it")
 

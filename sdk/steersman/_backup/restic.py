@@ -25,6 +25,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any, Final
 
+from steersman._backup import ownership
+
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 IGNORED_VARIABLES: Final = (
     "RESTIC_REPOSITORY_FILE",
@@ -208,9 +210,20 @@ class Restic:
             process.stdout.close()
             process.wait()
             reader.join(STOP_S)
+            if "--no-lock" not in arguments:
+                self._return_files_to_owner()
         if process.returncode:
             reason = " ".join(map(_plain, messages)) or f"exit code {process.returncode}"
             raise self._error(arguments[0], reason)
+
+    def _return_files_to_owner(self) -> None:
+        try:
+            ownership.return_to_owner(Path(self.repository.removeprefix("local:")))
+        except OSError as error:
+            self.warn(
+                f"new files in {self.display_name} may still belong to root ({error.strerror}). Give them to the "
+                "repository's owner with `chown -R`"
+            )
 
     def _error(self, command: str, reason: str) -> ResticError:
         if NO_KEY in reason:

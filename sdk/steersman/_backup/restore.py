@@ -13,7 +13,7 @@ import asyncio
 import difflib
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
@@ -29,8 +29,9 @@ from steersman._backup.selection import NO_DATA_YET, label, of_kind
 from steersman._backup.writer import ObjectWriter
 from steersman._shared.files import open_atomically
 from steersman._shared.mergepatch import merge_patch
+from steersman._shared.trash import TRASHED
 from steersman._volumes import recovery, replacement
-from steersman._volumes.listing import MISSING, compare
+from steersman._volumes.listing import MISSING, compare, list_trash
 from steersman._volumes.placement import is_provisioned
 from steersman._volumes.recovery import VOLUMES, VolumeError
 from steersman._volumes.transfer import DataExistsError
@@ -160,6 +161,7 @@ class Restorer:
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
         key, manifest = f"{namespace}/{name}", self._backup.manifest
+        await self._warn_of_newer_data(namespace, name)
         document = self._saved_claims(namespace).get(name)
         source = await self._claim_source(document) if document else None
         if document is None or source is None:
@@ -186,6 +188,19 @@ class Restorer:
             ) from None
         self._outcome.restored.append(f"data of {what} on {node}")
         return self._outcome
+
+    async def _warn_of_newer_data(self, namespace: str, claim: str = "") -> None:
+        """Name the trashed volumes of a namespace, or of one claim, that were deleted after the backup."""
+        with suppress(ApiError):  # a restore needs no access to the trash
+            for volume in await list_trash(self._client, namespace):
+                name, details = claim or volume.claim.rpartition("/")[2], volume.to_dict()
+                is_newer = details["deleted"] >= self._backup.manifest.time
+                if is_newer and (volume.claim, volume.status) == (f"{namespace}/{name}", TRASHED):
+                    self._progress.warn(
+                        f"the trash has newer data of claim {volume.claim} than this backup (deleted at "
+                        f"{details['deleted']}, expires at {details['expires']}). To get it in a second claim, run "
+                        f"`steer volume restore {volume.name} --claim {name}-newer -n {namespace}`"
+                    )
 
     async def _claim_source(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
         volume = claim["spec"].get("volumeName")
@@ -224,6 +239,7 @@ class Restorer:
 
     async def namespace(self, name: str, into: str) -> Outcome:
         """Restore a namespace's images, then its claims with their data, then its other objects."""
+        await self._warn_of_newer_data(name)
         saved = next((d for d in of_kind(self._objects, "Namespace") if d["metadata"]["name"] == name), None)
         if saved is None:
             names = _names([document["metadata"]["name"] for document in of_kind(self._objects, "Namespace")], name)

@@ -6,7 +6,7 @@ All of it works by writing PersistentVolumes, so it needs the permission to do t
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from pathlib import PurePosixPath
 from typing import Any, Final
 
@@ -37,14 +37,20 @@ def matching(volumes: Iterable[Volume], name: str, namespace: str) -> list[Volum
     return [volume for volume in volumes if name == volume.name or volume.claim in (name, f"{namespace}/{name}")]
 
 
-def select(volumes: Iterable[Volume], name: str, namespace: str, *, orphans_first: bool) -> Volume:
+def suggestion(volumes: Iterable[Volume], name: str) -> str:
+    """A question that names the claims with this name in any namespace; "" if there are none."""
+    claims = {volume.claim for volume in volumes if volume.claim.endswith(f"/{name.rpartition('/')[2]}")}
+    return f"Did you mean {' or '.join(sorted(claims))}?" if claims else ""
+
+
+def select(volumes: Sequence[Volume], name: str, namespace: str, *, orphans_first: bool) -> Volume:
     """The volume with this name, or that of the claim with this name. Raises VolumeError."""
     matches = matching(volumes, name, namespace)
     matches = [volume for volume in matches if (volume.status == ORPHANED) == orphans_first] or matches
     if not matches:
-        raise VolumeError(
-            f'no local volume is named "{name}" or belongs to the claim {namespace}/{name}; see `steer volume list`'
-        )
+        claim = name if "/" in name else f"{namespace}/{name}"
+        hint = suggestion(volumes, name) or "See `steer volume list`"
+        raise VolumeError(f'no local volume is named "{name}" or belongs to the claim {claim}. {hint}')
     if len(matches) > 1:
         choices = ", ".join(f"{volume.name} on {volume.node}" for volume in matches)
         raise VolumeError(
@@ -60,7 +66,7 @@ def is_named(document: Document, names: Iterable[str], namespace: str) -> bool:
 
 async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name: str, size: str = "") -> str:
     """Bind an unclaimed volume to a new or pending claim. Returns the PersistentVolume's name. Raises ApiError, VolumeError."""
-    _check_unclaimed(volume, "adopted")
+    _check_unclaimed(volume, "Only orphaned and released volumes can be adopted")
     claim = await get_or_none(client, CLAIMS, claim_name, namespace)
     if claim is not None and claim["spec"].get("volumeName"):
         raise VolumeError(
@@ -109,7 +115,11 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
 async def delete(client: AsyncClient, volume: Volume) -> None:
     """Delete an unclaimed volume with its data, bypassing the trash. Raises ApiError, VolumeError."""
     if not is_being_erased(volume):
-        _check_unclaimed(volume, "deleted")
+        namespace, _, claim = volume.claim.partition("/")
+        advice = (
+            f". Delete the claim first: steer delete pvc {claim} -n {namespace}" if volume.status == "Bound" else ""
+        )
+        _check_unclaimed(volume, f"Only trashed, orphaned and released volumes can be deleted{advice}")
     document = volume.document
     if volume.status == ORPHANED:
         document = await _document_for(client, volume)
@@ -144,14 +154,11 @@ def is_being_erased(volume: Volume) -> bool:
     return volume.claim == f"kube-system/deleting-{PurePosixPath(volume.path).name}"
 
 
-def _check_unclaimed(volume: Volume, verb: str) -> None:
+def _check_unclaimed(volume: Volume, rule: str) -> None:
     if volume.status == TERMINATING:
         raise VolumeError(f"{volume.name} is being deleted")
     if volume.status not in UNCLAIMED:
-        raise VolumeError(
-            f"{volume.name} is {volume.status} and belongs to the claim {volume.claim}. "
-            f"Only orphaned and released volumes can be {verb}"
-        )
+        raise VolumeError(f"{volume.name} is {volume.status} and belongs to the claim {volume.claim}. {rule}")
     if volume.status != ORPHANED:
         _check_provisioned(volume)
 

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
 
 from steersman._shared.durations import parse_duration
 from steersman._shared.trash import (
@@ -16,19 +19,40 @@ from steersman._shared.trash import (
     restore_problem,
 )
 from steersman._volumes.listing import Volume, list_trash
-from steersman._volumes.recovery import CLAIMS, VolumeError, get_or_none, matching, until
+from steersman._volumes.recovery import CLAIMS, VolumeError, get_or_none, matching, suggestion, until
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 
+KINDS: Final = ("pvc", "persistentvolumeclaim", CLAIMS, "pv", "persistentvolume", "persistentvolumes", "volume")
 
-def select(volumes: Iterable[Volume], name: str, namespace: str) -> Volume:
+
+async def without_kind(client: AsyncClient, trash: Sequence[Volume], name: str, namespace: str) -> str:
+    """Turn "pvc/data" into "data", unless the prefix is a namespace. Raises VolumeError if both are in the trash."""
+    prefix, _, rest = name.partition("/")
+    if prefix not in KINDS or not rest:
+        return name
+    if matching(trash, name, namespace):
+        if prefix != namespace and matching(trash, rest, namespace):
+            raise VolumeError(
+                f'"{name}" matches claims in the namespaces {prefix} and {namespace}. Specify the volume\'s name from '
+                "`steer volume list`"
+            )
+        return name
+    with suppress(ApiError):
+        await client.get(Namespace, prefix)
+        return name
+    return rest
+
+
+def select(volumes: Sequence[Volume], name: str, namespace: str) -> Volume:
     """The only match. The newest of several is no safe guess: it may be an empty replacement. Raises VolumeError."""
     matches = matching(volumes, name, namespace)
     if not matches:
         claim = name if "/" in name else f"{namespace}/{name}"
-        raise VolumeError(f'the trash has no volume named "{name}", and none of the claim {claim}. {GONE_HINT}')
+        hint = suggestion(volumes, name) or f"Check the namespace (-n). {GONE_HINT}"
+        raise VolumeError(f'the trash has no volume named "{name}", and none of the claim {claim}. {hint}')
     if len(matches) > 1:
         choices = "".join(
             f"\n  {volume.name}  {volume.status}  {volume.node}  {volume.to_dict().get('deleted', '')}"
@@ -148,10 +172,14 @@ async def erase(client: AsyncClient, volume: Volume) -> None:
 
 async def set_period(client: AsyncClient, period: str) -> None:
     """Set the cluster's period. Raises ApiError, VolumeError."""
+    # The annotation has Go's syntax, which lacks days.
+    in_hours = re.sub(
+        r"^(\d+(?:\.\d+)?)d(?:(\d+)h)?", lambda days: f"{float(days[1]) * 24 + int(days[2] or 0):g}h", period
+    )
     try:
-        period = period if parse_duration(period) else "0"
+        period = in_hours if parse_duration(in_hours) else "0"
     except ValueError:
-        raise VolumeError(f"--period must be a duration such as 72h or 30m, or 0, not {period!r}") from None
+        raise VolumeError(f"--period must be a duration such as 3d, 12h or 30m, or 0, not {period!r}") from None
     try:
         await client.list(TrashedVolume)
     except ApiError as error:

@@ -17,6 +17,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from control.member.backupschedule import job
 from steersman._backup import catalog, restore
 from steersman._backup import restic as restic_module
 from steersman._backup.restic import PASSWORD_VARIABLES, BackupError, Restic
@@ -237,3 +238,29 @@ def test_a_missing_program_repository_or_password_is_explained(monkeypatch: pyte
     monkeypatch.setenv("PATH", "")
     with pytest.raises(BackupError, match="apt install restic"):
         Restic("/backups")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_root_leaves_a_repository_usable_for_its_owner(restic: Restic, tmp_path: Path) -> None:
+    repository, outside = Path(restic.repository), tmp_path / "outside"
+    subprocess.run(("chown", "-R", "65534:65534", repository), check=True)
+    save(restic, 1)
+    assert {path.stat().st_uid for path in repository.rglob("*")} == {65534}
+    outside.touch()
+    (repository / "data" / "symbolic").symlink_to(outside)
+    (repository / "data" / "hard").hardlink_to(outside)
+    restic.run("unlock")
+    assert outside.stat().st_uid == 0
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_schedule_names_the_repair_for_files_of_root(restic: Restic) -> None:
+    subprocess.run(("chown", "-R", "65534:65534", restic.repository), check=True)
+    Path(restic.repository, "index", "ab").touch(mode=0o400)
+    assert "sudo chown -R 65534 ." in run(partial(check_as_the_member, restic.repository), {}).output
+
+
+def check_as_the_member(repository: str) -> None:
+    os.chdir(repository)
+    os.setuid(65534)
+    job._check_directory(Mock(data_dir="/usr", pki_dir="/usr"), Path(), Mock())

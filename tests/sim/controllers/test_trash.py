@@ -6,10 +6,14 @@ import asyncio
 import datetime as dt
 from collections.abc import Awaitable
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from steersman import ApiError
+from steersman._backup.catalog import Manifest
+from steersman._backup.restic import BackupError
+from steersman._backup.restore import Restorer
 from steersman._shared.localvolumes import LAYOUT
 from steersman._shared.trash import ERASING, PERIOD, TRASHED, TrashedVolume
 from steersman._volumes import listing, recovery, trash
@@ -163,6 +167,44 @@ async def test_erasing_does_not_wait_for_a_removed_node(world: Any, fields: dict
     assert await states(world) == [TRASHED], "the node may join again"
     await delete(world, "trashedvolumes", name)
     assert [trashed.spec.node for trashed in await world.client.list(TrashedVolume)] == erasers
+
+
+async def test_a_bound_volume_is_deleted_through_its_claim(world: Any) -> None:
+    await bound_volume(world)
+    (bound,) = listing.compare(await world.client.list(VOLUMES), await world.client.list("nodes"), {})
+    with pytest.raises(VolumeError, match=r"Only trashed.*steer delete pvc data -n shop"):
+        await recovery.delete(world.client, bound)
+
+
+async def test_a_claim_in_another_namespace_is_suggested(world: Any) -> None:
+    await bound_volume(world)
+    await delete(world)
+    with pytest.raises(VolumeError, match="Did you mean shop/data"):
+        trash.select(await listing.list_trash(world.client), "data", "default")
+
+
+async def test_the_prefix_pvc_is_a_kind_unless_it_is_a_namespace(world: Any) -> None:
+    ours, theirs = (listing.Volume(place, TRASHED, "", "", f"{place}/data") for place in ("shop", "pvc"))
+    assert await trash.without_kind(world.client, [ours], "pvc/data", "shop") == "data"
+    assert await trash.without_kind(world.client, [theirs], "pvc/data", "shop") == "pvc/data"
+    with pytest.raises(VolumeError, match="volume's name"):
+        await trash.without_kind(world.client, [ours, theirs], "pvc/data", "shop")
+    await world.client.create(namespace("pvc"))
+    assert await trash.without_kind(world.client, [ours], "pvc/data", "shop") == "pvc/data"
+
+
+async def test_restoring_a_backup_mentions_newer_data_in_the_trash(world: Any) -> None:
+    name = await bound_volume(world)
+    await delete(world)
+    for year, claim_name, count in ((1970, "data", 2), (1970, "other", 1), (2999, "data", 0)):
+        backup = Mock(objects=[], manifest=Manifest("id", "prod", f"{year}-01-01T00:00:00Z", "0"))
+        backup.restic.snapshots.return_value = []
+        warnings: list[str] = []
+        restorer = Restorer(Mock(client=world.client, backup=backup, progress=Mock(warn=warnings.append)), Mock())
+        for restoring in (restorer.namespace("shop", ""), restorer.claim("shop", claim_name, "")):
+            with pytest.raises(BackupError, match="has no"):
+                await restoring
+        assert "".join(warnings).count(f"steer volume restore {name} --claim data-newer -n shop") == count
 
 
 async def rounds(world: Any, count: int) -> None:

@@ -51,16 +51,19 @@ def _listing(session: Session, node: str) -> Listing:
     return listing
 
 
-def _visible_listing(session: Session, node: str) -> Listing:
+def _visible_listing(session: Session, node: str, *, warn_of_namespace: bool = False) -> Listing:
     """All volumes for an administrator, and the trash of the namespace for other users."""
     try:
-        return _listing(session, node)
+        listing = _listing(session, node)
     except ApiError as error:
         if error.reason != "Forbidden":
             raise
         trashed = session.run(lambda client: list_trash(client, session.namespace))
         print_warnings([f"your permissions cover only the trash of the namespace {session.namespace}"])
         return Listing([], {}, [entry for entry in trashed if node in ("", entry.node)])
+    if warn_of_namespace and session.explicit_namespace:
+        print_warnings(["-n does not filter this list: it shows the volumes of all namespaces"])
+    return listing
 
 
 def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> Volume:
@@ -100,7 +103,7 @@ def list_(session: Session, node: str, output: str) -> None:
     Examples:
       steer volume list --node node-1
     """
-    listing = _visible_listing(session, node)
+    listing = _visible_listing(session, node, warn_of_namespace=True)
     volumes = [*listing.volumes, *listing.trash]
     if output == "json":
         print_json({"volumes": [entry.to_dict() for entry in volumes], "unsearchedNodes": listing.unsearched})
@@ -174,13 +177,14 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
 
     async def work(client: AsyncClient) -> tuple[Volume, str]:
         trashed = await list_trash(client, session.namespace)
-        if not recovery.matching(trashed, name, session.namespace):
+        source = await trash.without_kind(client, trashed, name, session.namespace)
+        if not recovery.matching(trashed, source, session.namespace):
             namespace = (
-                session.namespace if session.explicit_namespace else name.rpartition("/")[0] or session.namespace
+                session.namespace if session.explicit_namespace else source.rpartition("/")[0] or session.namespace
             )
-            if done := await trash.already_restored(client, name, namespace, claim):
+            if done := await trash.already_restored(client, source, namespace, claim):
                 return done, done.claim
-        selected = trash.select(trashed, name, session.namespace)
+        selected = trash.select(trashed, source, session.namespace)
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
         if problem := await trash.node_problem(client, selected):
             print_warnings([f"{problem}, so pods cannot use the data until that node is back"])
@@ -193,7 +197,7 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
 
 @volume.command("trash")
 @click.option(
-    "--period", metavar="DURATION", help="How long to keep deleted volumes, such as 72h. 0 turns the trash off."
+    "--period", metavar="DURATION", help="How long to keep deleted volumes, such as 3d or 12h. 0 turns the trash off."
 )
 @format_option
 @click.pass_obj
@@ -207,9 +211,17 @@ def trash_(session: Session, period: str | None, output: str) -> None:
     Examples:
       steer volume trash --period 72h
     """
-    if period is not None:
-        _run(session, lambda client: trash.set_period(client, period))
-    settings = session.run(lambda client: client.get(Namespace, SETTINGS_NAMESPACE))
+    try:
+        if period is not None:
+            _run(session, lambda client: trash.set_period(client, period))
+        settings = session.run(lambda client: client.get(Namespace, SETTINGS_NAMESPACE))
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        raise click.ClickException(
+            "the trash period is a setting of the whole cluster, so ask an administrator. `steer volume list` shows "
+            f"your namespace's trash, and when each volume expires.\n{error.message}"
+        ) from None
     current = settings.metadata.annotations.get(PERIOD, "0")
     text = "The trash is off. Turn it on with `steer volume trash --period 72h`."
     if current != "0":

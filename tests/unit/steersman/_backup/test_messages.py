@@ -6,7 +6,7 @@ import gc
 import io
 import sys
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -22,7 +22,7 @@ from steersman.images.reference import parse
 def restorer(monkeypatch: pytest.MonkeyPatch, *times: str) -> Restorer:
     """Restores from a backup of 2026-01-02. The repository has backups at `times`."""
     saved = catalog.SavedVolume("v", "shop/data", "node-1", Mock())
-    volumes = Mock()
+    volumes = Mock(client=Mock(list=AsyncMock(return_value=[])))
     volumes.backup.manifest = catalog.Manifest("b", "prod", "2026-01-02", "0", volumes=[saved])
     volumes.backup.objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
     volumes.backup.restic.snapshots.return_value = []
