@@ -40,6 +40,8 @@ def return_to_owner(repository: Path) -> None:
 
 
 def _change_owner(name: str, directory: int, owner: os.stat_result) -> None:
+    if sys.platform == "win32":
+        return
     status = os.lstat(name, dir_fd=directory)
     if status.st_uid != 0 or not (name == "." or (stat.S_ISREG(status.st_mode) and status.st_nlink == 1)):
         return
