@@ -4,11 +4,11 @@
     trail.py      one request's progress through the stages; what REST and gRPC call
     messages.py   what a gRPC message asks for, in the terms of REST
     batches.py    the writes that a request performs on its caller's behalf
-    sink.py       the file: written by a thread of its own, rotated; what it cannot take in time is counted as lost
+    sink.py       the log file, with its writer thread and rotation; dropped events are counted
 
-A request is logged by the member that it came to, not by the leader that carried it out; the leader's annotations come
-back with the response (`forwarding_server`). The control plane's own requests (controllers, scheduler, sessions) are not
-logged.
+A request is logged by the member that received it, not by the leader that carried it out; the leader's annotations come
+back with the response (`forwarding_server`). The control plane's own requests (controllers, scheduler, sessions) are
+not logged.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""gRPC's side of the audit log: the calls of clients, described in REST's terms.
+"""Writes clients' gRPC calls to the audit log, as the equivalent REST requests.
 
 Calls that another member forwarded here were logged there; members' own calls are not logged. A batch has one
 entry for each write in it, all with the same audit ID.
@@ -37,14 +37,14 @@ class CallLog:
         self._entropy = entropy
 
     async def unary(
-        self, method: str, context: Any, request: Any, caller: Caller, answer: Callable[[], Awaitable[Any]]
+        self, method: str, context: Any, request: Any, caller: Caller, handle: Callable[[], Awaitable[Any]]
     ) -> Any:
         """Log a unary call."""
         entries = self._entries(method, context, request, caller)
         if not entries:
-            return await answer()
+            return await handle()
         try:
-            response = await answer()
+            response = await handle()
         except ApiError as error:
             for entry in entries:
                 entry.complete(error.code, reason=error.reason, message=error.message)
@@ -61,17 +61,17 @@ class CallLog:
         return response
 
     async def stream(
-        self, method: str, context: Any, request: Any, caller: Caller, answers: AsyncGenerator[Any, None]
+        self, method: str, context: Any, request: Any, caller: Caller, responses: AsyncGenerator[Any, None]
     ) -> AsyncGenerator[Any, None]:
         """Log a server-streaming call."""
         entries = self._entries(method, context, request, caller)
         code, reason, message = 200, "", ""
         try:
-            async with aclosing(answers):
-                async for one in answers:
+            async with aclosing(responses):
+                async for response in responses:
                     for entry in entries:
                         entry.started(code)
-                    yield one
+                    yield response
         except ApiError as error:
             code, reason, message = error.code, error.reason, error.message
             raise
@@ -79,21 +79,21 @@ class CallLog:
             for entry in entries:
                 entry.complete(code, reason=reason, message=message)
 
-    def opened(self, attributes: Attributes, refused: ApiError | None) -> None:
+    def opened(self, attributes: Attributes, refusal: ApiError | None) -> None:
         """Log that a stream to a pod (logs, exec) began, or was refused."""
         if attributes.caller.via or attributes.caller.is_member:
             return
         entry = self._auditor.begin(attributes)
         if entry is None:
             return
-        if refused is None:
+        if refusal is None:
             entry.started(SWITCHING)
         else:
-            entry.complete(refused.code, reason=refused.reason, message=refused.message)
+            entry.complete(refusal.code, reason=refusal.reason, message=refusal.message)
 
     def unauthenticated(self, context: Any, error: ApiError) -> None:
         """Log a call whose credentials are invalid or revoked. As in REST, it has no user and names no object."""
-        attributes = Attributes(anonymous(), "post", "/steersman.v1", **_common(context))
+        attributes = Attributes(anonymous(), "post", "/steersman.v1", **_client_attributes(context))
         if (entry := self._auditor.entry(attributes, "")) is not None:
             entry.finish(error)
 
@@ -101,19 +101,19 @@ class CallLog:
         """Log the objects that a call inside a simulation read."""
         if caller.via or caller.is_member:
             return
-        identity = self._entropy.uid()
-        for attributes in simulated_reads(method, data, caller, self._registry, **_common(context)):
-            if (entry := self._auditor.entry(attributes, identity)) is not None:
+        audit_id = self._entropy.uid()
+        for attributes in simulated_reads(method, data, caller, self._registry, **_client_attributes(context)):
+            if (entry := self._auditor.entry(attributes, audit_id)) is not None:
                 entry.annotations[SIMULATED_METHOD] = method
                 entry.finish(error)
 
     def _entries(self, method: str, context: Any, request: Any, caller: Caller) -> list[Entry]:
         if caller.via or caller.is_member:
             return []
-        identity = self._entropy.uid()
+        audit_id = self._entropy.uid()
         entries = []
-        for attributes, body in attributes_of(method, request, caller, self._registry, **_common(context)):
-            entry = self._auditor.begin(attributes, identity)
+        for attributes, body in attributes_of(method, request, caller, self._registry, **_client_attributes(context)):
+            entry = self._auditor.begin(attributes, audit_id)
             if entry is not None:
                 entry.request = body
                 entries.append(entry)
@@ -125,19 +125,19 @@ class CallLog:
                 if result.HasField("error"):
                     entry.complete(result.error.code, reason=result.error.reason, message=result.error.message)
                 else:
-                    entry.complete(_code(entry, result.response), result.response.object.json)
+                    entry.complete(_status_code(entry, result.response), result.response.object.json)
             return
         for entry in entries:
-            entry.complete(_code(entry, response), _document(entry, method, response))
+            entry.complete(_status_code(entry, response), _response_body(entry, method, response))
 
 
-def _code(entry: Entry, response: Any) -> int:
+def _status_code(entry: Entry, response: Any) -> int:
     if entry.attributes.verb == "create":
         return 201
     return 201 if getattr(response, "outcome", None) == pb.WriteResponse.CREATED else 200
 
 
-def _document(entry: Entry, method: str, response: Any) -> bytes:
+def _response_body(entry: Entry, method: str, response: Any) -> bytes:
     if not entry.wants_response:
         return b""
     if method == "List":
@@ -145,7 +145,7 @@ def _document(entry: Entry, method: str, response: Any) -> bytes:
     return bytes(response.object.json) if hasattr(response, "object") else b""
 
 
-def _common(context: Any) -> dict[str, Any]:
+def _client_attributes(context: Any) -> dict[str, Any]:
     match = _PEER.fullmatch(unquote(context.peer() or ""))
     agent = next((str(value) for key, value in context.invocation_metadata() or () if key == "user-agent"), "")
     client = None if match else bridged.client_of(context)

@@ -62,7 +62,7 @@ _VERBS: Final = {
     "DeleteCollection": "deletecollection",
 }
 SIMULATE: Final = "/steersman.v1.Simulation/Simulate"
-ON_PODS: Final = ("binding", "eviction")  # a document posted to these has its own kind, and refers to a pod
+POD_SUBRESOURCES: Final = ("binding", "eviction")  # a document posted to these has its own kind, and refers to a pod
 _METHOD_OF: Final = {"create": "Create", "update": "Update", "apply": "Apply", "patch": "Patch", "delete": "Delete"}
 
 
@@ -81,28 +81,33 @@ _document = msgspec.json.Decoder(_Document)
 
 
 def attributes_of(
-    method: str, request: Any, caller: Caller, registry: Registry, **common: Any
+    method: str, request: Any, caller: Caller, registry: Registry, **client_attributes: Any
 ) -> Iterator[tuple[Attributes, bytes]]:
-    """The entries of a call, each with the document that was sent. `common`: user_agent and sources."""
+    """Yield the attributes and the request body of each audit entry of a call.
+
+    `client_attributes` holds `user_agent` and `sources`.
+    """
     if isinstance(request, pb.BatchRequest):
         for write in request.writes:
-            which = write.WhichOneof("write")
-            if which:
-                yield from attributes_of(_METHOD_OF[which], getattr(write, which), caller, registry, **common)
+            operation = write.WhichOneof("write")
+            if operation:
+                yield from attributes_of(
+                    _METHOD_OF[operation], getattr(write, operation), caller, registry, **client_attributes
+                )
         return
     if method in SERVICES:
         verb, resource = SERVICES[method]
         path = f"/steersman.v1.{'Encryption' if 'Encryption' in method else 'Cluster'}/{method}"
         name = getattr(request, "name", "") if resource == "users" else ""
-        yield Attributes(caller, verb, path, "cluster", "v1", resource, name=name, **common), b""
+        yield Attributes(caller, verb, path, "cluster", "v1", resource, name=name, **client_attributes), b""
         return
     path = f"/steersman.v1.Objects/{method}"
     verb = "post" if isinstance(request, pb.UndoRequest) and not request.dry_run else _VERBS.get(method, "get")
-    found = _addressed(request, registry)
-    if found is None:
-        yield Attributes(caller, verb, path, **common), b""
+    target = _target_of(request, registry)
+    if target is None:
+        yield Attributes(caller, verb, path, **client_attributes), b""
         return
-    resource, namespace, name = found
+    resource, namespace, name = target
     yield (
         Attributes(
             caller,
@@ -114,34 +119,34 @@ def attributes_of(
             getattr(request, "subresource", ""),
             namespace if resource.namespaced else "",
             name,
-            **common,
+            **client_attributes,
         ),
         _body(request),
     )
 
 
 def simulated_reads(
-    method: str, data: bytes, caller: Caller, registry: Registry, **common: Any
+    method: str, data: bytes, caller: Caller, registry: Registry, **client_attributes: Any
 ) -> Iterator[Attributes]:
-    """The reads of real objects that a call inside a simulation amounts to. `data` is its serialized request.
+    """Yield the reads of real objects that a call inside a simulation performs. `data` is its serialized request.
 
     A simulated write changes nothing, but its response shows the object.
     """
-    described = pb.DESCRIPTOR.services_by_name["Objects"].methods_by_name.get(method)
-    if described is None:
+    descriptor = pb.DESCRIPTOR.services_by_name["Objects"].methods_by_name.get(method)
+    if descriptor is None:
         return
     try:
-        request = GetMessageClass(described.input_type).FromString(data)
+        request = GetMessageClass(descriptor.input_type).FromString(data)
     except DecodeError:
         return  # the simulation refuses it
-    for attributes, _ in attributes_of(method, request, caller, registry, **common):
+    for attributes, _ in attributes_of(method, request, caller, registry, **client_attributes):
         if attributes.resource and attributes.verb != "create":
             verb = "list" if attributes.verb in ("list", "watch", "deletecollection") else "get"
             yield replace(attributes, verb=verb, path=SIMULATE)
 
 
-def _addressed(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
-    """The resource, namespace and name that a request is about; None: they cannot be determined, or it names no resource."""
+def _target_of(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
+    """Return the resource, namespace and name that a request targets, or None if they cannot be determined."""
     listing = request.list if isinstance(request, pb.DeleteCollectionRequest) else request
     kind: pb.Type | None = getattr(listing, "type", None)
     namespace, name = getattr(listing, "namespace", ""), getattr(listing, "name", "")
@@ -151,7 +156,7 @@ def _addressed(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
         document = _Document()
     metadata = document.metadata
     try:
-        if getattr(request, "subresource", "") in ON_PODS:
+        if getattr(request, "subresource", "") in POD_SUBRESOURCES:
             return registry.find(kind="Pod"), namespace or metadata.namespace or "default", name or metadata.name
         if kind is not None and (kind.kind or kind.resource):
             resource = registry.find(api_version=kind.api_version, kind=kind.kind, name=kind.resource)

@@ -59,7 +59,7 @@ class Attributes:
 
 
 class GroupResources(NamedTuple):
-    """Resources of one group; none named: all of them."""
+    """Resources of one API group. An empty `resources` matches all of them."""
 
     group: str
     resources: frozenset[str]
@@ -81,7 +81,7 @@ class Rule:
     omit_managed_fields: bool = False
 
     def matches(self, attributes: Attributes) -> bool:
-        """Whether the rule applies to a request."""
+        """Return whether the rule applies to a request."""
         caller = attributes.user
         if self.users and caller.user not in self.users:
             return False
@@ -98,24 +98,27 @@ class Rule:
     def _matches_resource(self, attributes: Attributes) -> bool:
         if self.namespaces and attributes.namespace not in self.namespaces:
             return False
-        return not self.resources or any(_of_group(one, attributes) for one in self.resources)
+        return not self.resources or any(_matches_group_resources(selector, attributes) for selector in self.resources)
 
     def names(self, attributes: Attributes) -> bool:
-        """Whether the rule names the request's resource explicitly, not through a wildcard."""
-        return any(one.group == attributes.group and attributes.combined in one.resources for one in self.resources)
+        """Return whether the rule names the request's resource explicitly, not through a wildcard."""
+        return any(
+            selector.group == attributes.group and attributes.combined in selector.resources
+            for selector in self.resources
+        )
 
 
-def _of_group(one: GroupResources, attributes: Attributes) -> bool:
-    if one.group != attributes.group:
+def _matches_group_resources(selector: GroupResources, attributes: Attributes) -> bool:
+    if selector.group != attributes.group:
         return False
-    if not one.resources:
+    if not selector.resources:
         return True
-    if one.names and attributes.name not in one.names:
+    if selector.names and attributes.name not in selector.names:
         return False
-    wanted = {attributes.combined, "*"}
+    patterns = {attributes.combined, "*"}
     if attributes.subresource:
-        wanted |= {f"*/{attributes.subresource}", f"{attributes.resource}/*"}
-    return not one.resources.isdisjoint(wanted)
+        patterns |= {f"*/{attributes.subresource}", f"{attributes.resource}/*"}
+    return not selector.resources.isdisjoint(patterns)
 
 
 def _matches_path(pattern: str, uri: str) -> bool:
@@ -124,7 +127,7 @@ def _matches_path(pattern: str, uri: str) -> bool:
 
 
 class Verdict(NamedTuple):
-    """What is logged of a request."""
+    """The level at which a request is logged, and the parts to omit."""
 
     level: str = NONE
     omit_stages: frozenset[str] = frozenset()
@@ -143,7 +146,7 @@ class AuditPolicy:
     omit_managed_fields: bool = False
 
     def verdict(self, attributes: Attributes) -> Verdict:
-        """How much of a request is logged."""
+        """Return how much of a request is logged."""
         for rule in self.rules:
             if not rule.matches(attributes):
                 continue
@@ -163,7 +166,7 @@ EVERYTHING_BRIEFLY: Final = AuditPolicy((Rule(METADATA),), frozenset((RECEIVED,)
 
 
 def read_policy(text: str) -> AuditPolicy:
-    """A policy from YAML.
+    """Parse a policy from YAML.
 
     Raises:
         ValueError: it is not a valid policy; the message says where and what.
@@ -180,8 +183,8 @@ def read_policy(text: str) -> AuditPolicy:
     if not isinstance(rules, list) or not rules:
         raise ValueError("rules: at least one rule is required")
     return AuditPolicy(
-        tuple(_rule(rule, f"rules[{index}]") for index, rule in enumerate(rules)),
-        _stages(document, "omitStages"),
+        tuple(_parse_rule(rule, f"rules[{index}]") for index, rule in enumerate(rules)),
+        _parse_stages(document, "omitStages"),
         bool(document.get("omitManagedFields")),
     )
 
@@ -201,7 +204,7 @@ _FIELDS: Final = frozenset(
 )
 
 
-def _rule(rule: Any, path: str) -> Rule:
+def _parse_rule(rule: Any, path: str) -> Rule:
     if not isinstance(rule, dict):
         raise ValueError(f"{path}: must be a mapping")
     if unknown := sorted(set(map(str, rule)) - _FIELDS):
@@ -209,43 +212,46 @@ def _rule(rule: Any, path: str) -> Rule:
     level = rule.get("level")
     if level not in LEVELS:
         raise ValueError(f"{path}.level: {level!r} is not one of {', '.join(LEVELS)}")
-    paths = tuple(_names(rule, "nonResourceURLs", path))
+    paths = tuple(_string_list(rule, "nonResourceURLs", path))
     if paths and (rule.get("resources") or rule.get("namespaces")):
         raise ValueError(f"{path}: rules cannot apply to both regular resources and non-resource URLs")
-    for found in paths:
-        if found != "*" and (not found.startswith("/") or "*" in found[:-1]):
-            raise ValueError(f"{path}.nonResourceURLs: {found!r} must begin with / and may contain * only at the end")
+    for url in paths:
+        if url != "*" and (not url.startswith("/") or "*" in url[:-1]):
+            raise ValueError(f"{path}.nonResourceURLs: {url!r} must begin with / and may contain * only at the end")
     return Rule(
         level,
-        frozenset(_names(rule, "users", path)),
-        frozenset(_names(rule, "userGroups", path)),
-        frozenset(_names(rule, "verbs", path)),
-        tuple(_resources(one, f"{path}.resources[{index}]") for index, one in enumerate(rule.get("resources") or ())),
-        frozenset(_names(rule, "namespaces", path)),
+        frozenset(_string_list(rule, "users", path)),
+        frozenset(_string_list(rule, "userGroups", path)),
+        frozenset(_string_list(rule, "verbs", path)),
+        tuple(
+            _parse_resources(entry, f"{path}.resources[{index}]")
+            for index, entry in enumerate(rule.get("resources") or ())
+        ),
+        frozenset(_string_list(rule, "namespaces", path)),
         paths,
-        _stages(rule, f"{path}.omitStages"),
+        _parse_stages(rule, f"{path}.omitStages"),
         bool(rule.get("omitManagedFields")),
     )
 
 
-def _resources(found: Any, path: str) -> GroupResources:
-    if not isinstance(found, dict):
+def _parse_resources(mapping: Any, path: str) -> GroupResources:
+    if not isinstance(mapping, dict):
         raise ValueError(f"{path}: must be a mapping with group, resources and resourceNames")
-    resources, names = _names(found, "resources", path), _names(found, "resourceNames", path)
+    resources, names = _string_list(mapping, "resources", path), _string_list(mapping, "resourceNames", path)
     if names and not resources:
         raise ValueError(f"{path}.resourceNames: using resourceNames requires at least one resource")
-    return GroupResources(str(found.get("group") or ""), frozenset(resources), frozenset(names))
+    return GroupResources(str(mapping.get("group") or ""), frozenset(resources), frozenset(names))
 
 
-def _names(found: Mapping[str, Any], name: str, path: str) -> Sequence[str]:
-    value = found.get(name) or ()
-    if not isinstance(value, list | tuple) or not all(isinstance(one, str) for one in value):
+def _string_list(mapping: Mapping[str, Any], name: str, path: str) -> Sequence[str]:
+    value = mapping.get(name) or ()
+    if not isinstance(value, list | tuple) or not all(isinstance(item, str) for item in value):
         raise ValueError(f"{path}.{name}: must be a list of strings")
     return value
 
 
-def _stages(found: Mapping[str, Any], path: str) -> frozenset[str]:
-    stages = frozenset(map(str, found.get("omitStages") or ()))
+def _parse_stages(mapping: Mapping[str, Any], path: str) -> frozenset[str]:
+    stages = frozenset(map(str, mapping.get("omitStages") or ()))
     if unknown := sorted(stages - set(STAGES)):
         raise ValueError(f"{path}: {', '.join(unknown)}: not one of {', '.join(STAGES)}")
     return stages

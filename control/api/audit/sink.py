@@ -29,7 +29,7 @@ from steersman.clock import Clock
 
 log = logging.getLogger("control.audit")
 
-# Waiting to be written: a few seconds of a busy member; about 20 MB at the fullest levels.
+# Events waiting to be written: a few seconds' worth on a busy member, or about 20 MB at the most detailed levels.
 BUFFER_EVENTS: Final = 10_000
 MEGABYTE: Final = 1 << 20
 STDOUT: Final = "-"
@@ -40,7 +40,7 @@ DROPPED_EVENTS = Counter("steersman_audit_lost", "Audit events dropped", ["why"]
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """When a file is rotated and old ones are removed. 0: never."""
+    """The limits for rotating the file and removing old files. 0 disables a limit."""
 
     max_megabytes: int = 100
     max_backups: int = 0
@@ -48,7 +48,7 @@ class Rotation:
 
 
 class AuditLog:
-    """One log. `put` never waits; `close` writes what is left."""
+    """An audit log file. `put` never blocks, and `close` writes the remaining events."""
 
     def __init__(self, path: str, rotation: Rotation, clock: Clock, limit: int = BUFFER_EVENTS) -> None:
         """Open the audit log. Raises OSError: the file cannot be opened."""
@@ -94,11 +94,11 @@ class AuditLog:
             if events:
                 self._write(events)
             if ending:
-                self._end_file()
+                self._close_file()
                 return
 
     def _write(self, events: list[dict[str, Any]]) -> None:
-        """Write events, many with one call."""
+        """Write events in as few system calls as possible, rotating the file when it is full."""
         lines: list[bytes] = []
         size = 0
         for event in events:
@@ -140,7 +140,7 @@ class AuditLog:
         self._size = os.fstat(descriptor).st_size
         return descriptor
 
-    def _end_file(self) -> None:
+    def _close_file(self) -> None:
         if self._path is None:
             return
         try:
@@ -152,7 +152,7 @@ class AuditLog:
 
     def _rotate(self) -> None:
         assert self._path is not None
-        self._end_file()
+        self._close_file()
         now = self._clock.now()
         stamp = f"{now:%Y-%m-%dT%H-%M-%S}.{now.microsecond // 1000:03d}"
         backup = self._path.with_name(f"{self._path.stem}-{stamp}{self._path.suffix}")
@@ -162,17 +162,17 @@ class AuditLog:
             backup = self._path.with_name(f"{self._path.stem}-{stamp}_{number}{self._path.suffix}")
         self._path.rename(backup)
         self._descriptor = self._open()
-        self._forget(now)
+        self._prune_backups(now)
 
-    def _forget(self, now: dt.datetime) -> None:
+    def _prune_backups(self, now: dt.datetime) -> None:
         """Remove backups that are too many or too old."""
         assert self._path is not None
         pattern = re.compile(
             rf"{re.escape(self._path.stem)}-(\d{{4}}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{{3}})(_\d+)?{re.escape(self._path.suffix)}"
         )
-        found = [(match[1], one) for one in self._path.parent.iterdir() if (match := pattern.fullmatch(one.name))]
+        stamped = [(match[1], path) for path in self._path.parent.iterdir() if (match := pattern.fullmatch(path.name))]
         # Among files with the same timestamp, the one modified last is the newest.
-        backups = sorted(found, key=lambda one: (one[0], one[1].stat().st_mtime_ns), reverse=True)
+        backups = sorted(stamped, key=lambda backup: (backup[0], backup[1].stat().st_mtime_ns), reverse=True)
         oldest = (
             f"{now - dt.timedelta(days=self._rotation.max_days):%Y-%m-%dT%H-%M-%S}" if self._rotation.max_days else ""
         )

@@ -1,4 +1,4 @@
-"""Records one request in the audit log. What the interfaces call:
+"""Records one request in the audit log. REST and gRPC use it like this:
 
     entry = auditor.begin(attributes, audit_id)       # RequestReceived; None when the policy says None
     note_request(body)                                # the document that was sent, wherever it is read
@@ -53,13 +53,15 @@ class _Request(NamedTuple):
 
 _request: ContextVar[_Request | None] = ContextVar("audited request", default=None)
 _current: ContextVar[Entry | None] = ContextVar("audit entry", default=None)
-_elsewhere: ContextVar[dict[str, str] | None] = ContextVar("annotations of another member's entry", default=None)
+_forwarded_annotations: ContextVar[dict[str, str] | None] = ContextVar(
+    "annotations of another member's entry", default=None
+)
 
 
 def annotate(key: str, value: str) -> None:
     """Annotate the current request; the first value for a key wins."""
     entry = _current.get()
-    annotations = entry.annotations if entry is not None else _elsewhere.get()
+    annotations = entry.annotations if entry is not None else _forwarded_annotations.get()
     if annotations is not None:
         annotations.setdefault(key, value)
 
@@ -67,16 +69,16 @@ def annotate(key: str, value: str) -> None:
 def append(key: str, value: str) -> None:
     """Add a value to the list under one key, without duplicates, as Kubernetes does for policies' annotations."""
     entry = _current.get()
-    annotations = entry.annotations if entry is not None else _elsewhere.get()
-    if annotations is not None and value not in (noted := annotations.get(key, "")).split(", "):
-        annotations[key] = f"{noted}, {value}" if noted else value
+    annotations = entry.annotations if entry is not None else _forwarded_annotations.get()
+    if annotations is not None and value not in (existing := annotations.get(key, "")).split(", "):
+        annotations[key] = f"{existing}, {value}" if existing else value
 
 
 def gather() -> dict[str, str]:
     """Collect this task's annotations for a forwarded request; they go back with the response to the member that logs it."""
     annotations: dict[str, str] = {}
     _current.set(None)
-    _elsewhere.set(annotations)
+    _forwarded_annotations.set(annotations)
     return annotations
 
 
@@ -99,8 +101,8 @@ def begin_part(attributes: Attributes) -> Entry | None:
     request = _request.get()
     if request is None or request.attributes.caller != attributes.caller:
         return None
-    whole = request.attributes
-    part = replace(attributes, path=whole.path, user_agent=whole.user_agent, sources=whole.sources)
+    parent = request.attributes
+    part = replace(attributes, path=parent.path, user_agent=parent.user_agent, sources=parent.sources)
     return request.auditor.entry(part, request.audit_id)
 
 
@@ -124,7 +126,7 @@ def note_read(
 
 
 class Auditor:
-    """Decides by the policy and writes to the log."""
+    """Creates audit entries according to the policy."""
 
     def __init__(self, policy: AuditPolicy, sink: AuditLog, clock: Clock, entropy: Entropy) -> None:
         self._policy = policy
@@ -140,7 +142,7 @@ class Auditor:
         return entry
 
     def entry(self, attributes: Attributes, audit_id: str) -> Entry | None:
-        """Start an entry without making it the current request's. None: the policy wants none."""
+        """Start an entry without making it the current request's. Return None if the policy excludes it."""
         verdict = self._policy.verdict(attributes)
         if verdict.level == NONE:
             return None
@@ -149,12 +151,12 @@ class Auditor:
         return entry
 
     def close(self) -> None:
-        """Write what is left."""
+        """Write the remaining events and close the log."""
         self._sink.close()
 
 
 class Entry:
-    """One request."""
+    """The audit record of one request."""
 
     def __init__(self, attributes: Attributes, verdict: Verdict, audit_id: str, sink: AuditLog, clock: Clock) -> None:
         self.attributes = attributes
@@ -165,7 +167,7 @@ class Entry:
         self._sink = sink
         self._clock = clock
         self._received = clock.now()
-        self._done: set[str] = set()
+        self._logged_stages: set[str] = set()
 
     @property
     def wants_response(self) -> bool:
@@ -202,9 +204,9 @@ class Entry:
 
     def log(self, stage: str, status: dict[str, Any] | None = None, response: bytes = b"") -> None:
         """Write a stage, unless the policy leaves it out."""
-        if stage in self._done or stage in self._verdict.omit_stages:
+        if stage in self._logged_stages or stage in self._verdict.omit_stages:
             return
-        self._done.add(stage)
+        self._logged_stages.add(stage)
         attributes, level = self.attributes, self._verdict.level
         event: dict[str, Any] = {
             "kind": "Event",
@@ -228,18 +230,18 @@ class Entry:
             event["responseStatus"] = status
         rank = LEVELS.index(level)
         if stage != RECEIVED and rank >= LEVELS.index(REQUEST) and self.request:
-            event["requestObject"] = self._shown(self.request)
+            event["requestObject"] = self._logged_body(self.request)
         if stage == COMPLETE and rank >= LEVELS.index(REQUEST_RESPONSE) and response:
-            event["responseObject"] = self._shown(response)
-        event["requestReceivedTimestamp"] = _micro(self._received)
-        event["stageTimestamp"] = _micro(self._clock.now())
+            event["responseObject"] = self._logged_body(response)
+        event["requestReceivedTimestamp"] = _micro_time(self._received)
+        event["stageTimestamp"] = _micro_time(self._clock.now())
         if self.annotations:
             event["annotations"] = dict(self.annotations)
         self._sink.put(event)
 
     def _reference(self) -> dict[str, str]:
         attributes = self.attributes
-        found = {
+        reference = {
             "resource": attributes.resource,
             "namespace": attributes.namespace,
             "name": attributes.name or _name_in(self.request),
@@ -247,10 +249,12 @@ class Entry:
             "apiVersion": attributes.version,
             "subresource": attributes.subresource,
         }
-        return {key: value for key, value in found.items() if value}
+        return {key: value for key, value in reference.items() if value}
 
-    def _shown(self, body: bytes) -> Any:
-        """A document as it is logged: as it is, or without managedFields; a body that is not JSON is left out."""
+    def _logged_body(self, body: bytes) -> Any:
+        """Return a body for the log, without managedFields if the policy omits them. Invalid JSON becomes a
+        placeholder.
+        """
         try:
             if not self._verdict.omit_managed_fields and b"\n" not in body:  # an event is one line
                 msgspec.json.decode(body, type=msgspec.Raw)
@@ -260,9 +264,9 @@ class Entry:
             return {"unreadable": f"{len(body)} bytes"}
         if not self._verdict.omit_managed_fields:
             return document
-        for one in (document, *(document.get("items") or () if isinstance(document, dict) else ())):
-            if isinstance(one, dict) and isinstance(one.get("metadata"), dict):
-                one["metadata"].pop("managedFields", None)
+        for item in (document, *(document.get("items") or () if isinstance(document, dict) else ())):
+            if isinstance(item, dict) and isinstance(item.get("metadata"), dict):
+                item["metadata"].pop("managedFields", None)
         return document
 
 
@@ -285,14 +289,14 @@ def _name_in(body: bytes) -> str:
 
 
 def _user(caller: Caller) -> dict[str, Any]:
-    found: dict[str, Any] = {"username": caller.user}
+    user_info: dict[str, Any] = {"username": caller.user}
     if caller.uid:
-        found["uid"] = caller.uid
-    found["groups"] = sorted(caller.groups)
+        user_info["uid"] = caller.uid
+    user_info["groups"] = sorted(caller.groups)
     if caller.extra:
-        found["extra"] = {key: list(values) for key, values in caller.extra.items()}
-    return found
+        user_info["extra"] = {key: list(values) for key, values in caller.extra.items()}
+    return user_info
 
 
-def _micro(when: dt.datetime) -> str:
+def _micro_time(when: dt.datetime) -> str:
     return f"{when:%Y-%m-%dT%H:%M:%S}.{when.microsecond:06d}Z"

@@ -1,4 +1,4 @@
-"""The authenticator: certificate, then token, else anonymous.
+"""Identifies a caller by client certificate, then by bearer token. Without either, the caller is anonymous.
 
 Certificates were verified by TLS against the cluster's CA; here they are only read, once each. A token is passed to
 each method until one recognizes it: join tokens, the static file, service accounts, OIDC. Invalid credentials are
@@ -50,7 +50,8 @@ class Authenticator:
         self._oidc = oidc
 
     async def authenticate(self, certificate_pem: bytes | None, headers: Mapping[str, str]) -> Caller:
-        """The caller of a request. `certificate_pem`: the connection's verified client certificate, PEM or DER, if any.
+        """Return a request's caller. `certificate_pem` is the connection's verified client certificate, PEM or DER, if
+        any.
 
         Raises:
             ApiError: 401, the credentials are not valid.
@@ -66,7 +67,7 @@ class Authenticator:
         return caller
 
     async def of_token(self, token: str) -> Caller:
-        """The caller that a bearer token for the API belongs to, even if it is revoked. Raises ApiError 401."""
+        """Return the caller that a bearer token for the API belongs to, even if it is revoked. Raises ApiError 401."""
         try:
             return (await self._owner(token, ()))[0]
         except CredentialError as error:
@@ -74,18 +75,18 @@ class Authenticator:
             raise unauthorized() from None
 
     async def token(self, token: str, audiences: Sequence[str] = ()) -> tuple[Caller, tuple[str, ...]]:
-        """The token's owner, and which of `audiences` it is valid for (none: for the API itself).
+        """Return the token's owner, and which of `audiences` it is valid for. The default audience is the API.
 
         Raises:
             CredentialError: the token is not valid; the message says why.
         """
-        caller, shared = await self._owner(token, audiences)
+        caller, valid_audiences = await self._owner(token, audiences)
         if self.revocations is not None:
             try:
                 await self.revocations.admit(caller)
             except ApiError as error:
                 raise CredentialError(error.message) from None
-        return caller, shared
+        return caller, valid_audiences
 
     async def _owner(self, token: str, audiences: Sequence[str]) -> tuple[Caller, tuple[str, ...]]:
         caller: Caller | None = None
@@ -94,23 +95,30 @@ class Authenticator:
         if caller is None and self._static is not None:
             caller = self._static.caller(token)
         if caller is not None:
-            return caller, self._of_api(audiences)
+            return caller, self._api_audiences(audiences)
         try:
-            if self._accounts is not None and (found := await self._accounts.check(token, audiences)) is not None:
-                return found
+            if self._accounts is not None and (result := await self._accounts.check(token, audiences)) is not None:
+                return result
             if self._oidc is not None and (caller := await self._oidc.caller(token)) is not None:
-                return caller, self._of_api(audiences)
+                return caller, self._api_audiences(audiences)
         except (TokenError, OidcError) as error:
             raise CredentialError(str(error)) from None
         raise CredentialError("the token is not recognized by this cluster")
 
-    def _of_api(self, audiences: Sequence[str]) -> tuple[str, ...]:
-        """Tokens that name no audience are for the API alone. Raises CredentialError: another audience was requested."""
-        own = self._accounts.audiences if self._accounts is not None else ()
-        found = tuple(item for item in audiences if item in own) if audiences else tuple(own)
-        if audiences and not found:
+    def _api_audiences(self, audiences: Sequence[str]) -> tuple[str, ...]:
+        """Return the requested audiences that are the API's, for a token that has no audience of its own.
+
+        Raises CredentialError if only other audiences were requested.
+        """
+        api_audiences = self._accounts.audiences if self._accounts is not None else ()
+        matching = (
+            tuple(audience for audience in audiences if audience in api_audiences)
+            if audiences
+            else tuple(api_audiences)
+        )
+        if audiences and not matching:
             raise CredentialError(f"the token's audience is the API server, not {', '.join(audiences)}")
-        return found
+        return matching
 
 
 class CredentialError(Exception):
@@ -118,7 +126,9 @@ class CredentialError(Exception):
 
 
 def bearer(headers: Mapping[str, str]) -> str | None:
-    """The request's bearer token; None: it has no supported credentials. Raises ApiError if the token is malformed."""
+    """Return the request's bearer token, or None if it has no supported credentials. Raises ApiError if the token is
+    malformed.
+    """
     value = headers.get(AUTHORIZATION) or headers.get(AUTHORIZATION.lower())
     if value:
         scheme, _, token = value.strip().partition(" ")
@@ -139,12 +149,12 @@ def bearer(headers: Mapping[str, str]) -> str | None:
 
 
 def unauthorized() -> ApiError:
-    """Kubernetes' one-word refusal. It does not say what is wrong, which would help someone guessing credentials."""
+    """Return Kubernetes' plain 401 error. It gives no reason, which would help someone guessing credentials."""
     return ApiError("Unauthorized", "Unauthorized")
 
 
 def peer_certificate(transport: Any) -> bytes | None:
-    """The verified client certificate (DER) of an asyncio connection, or None."""
+    """Return the verified client certificate (DER) of an asyncio connection, or None."""
     tls = transport.get_extra_info("ssl_object") if transport is not None else None
-    found: bytes | None = tls.getpeercert(binary_form=True) if tls is not None else None
-    return found
+    certificate: bytes | None = tls.getpeercert(binary_form=True) if tls is not None else None
+    return certificate

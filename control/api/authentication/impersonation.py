@@ -1,5 +1,4 @@
-"""Impersonation: a request in someone else's name, by the headers `Impersonate-…`, which are metadata of the same names
-over gRPC.
+"""Impersonation: acting as another user through the `Impersonate-…` headers, or gRPC metadata with the same names.
 
     caller = impersonated(authorizer, caller, request.headers.items())
 
@@ -25,12 +24,12 @@ from steersman.errors import bad_request
 
 PREFIX: Final = "impersonate-"
 USER, GROUP, UID, EXTRA = f"{PREFIX}user", f"{PREFIX}group", f"{PREFIX}uid", f"{PREFIX}extra-"
-GROUP_OF_REVIEWS: Final = "authentication.k8s.io"
+AUTHENTICATION_GROUP: Final = "authentication.k8s.io"
 
 
 @dataclass(slots=True)
 class Impersonation:
-    """Who the caller wants to be."""
+    """The identity that a caller asks to act as."""
 
     user: str = ""
     groups: list[str] = field(default_factory=list)
@@ -39,7 +38,7 @@ class Impersonation:
 
 
 def parse_headers(headers: Iterable[tuple[str, str]]) -> Impersonation | None:
-    """What the headers ask for; None: no impersonation. Raises ApiError: they are invalid."""
+    """Parse the impersonation headers. Return None if there are none. Raises ApiError if they are invalid."""
     impersonation, requested = Impersonation(), False
     for header, value in headers:
         name = header.lower()
@@ -63,12 +62,12 @@ def parse_headers(headers: Iterable[tuple[str, str]]) -> Impersonation | None:
 
 
 def is_requested(names: Iterable[str]) -> bool:
-    """Whether headers of these names may ask for another identity: a quick check, before `impersonated` reads them."""
+    """Check cheaply whether these header names may request impersonation, before `impersonated` parses them."""
     return PREFIX in " ".join(names).lower()
 
 
 def required_access(impersonation: Impersonation) -> list[Access]:
-    """What the caller must be allowed for this impersonation. Pure."""
+    """Return the permissions that the caller needs for an impersonation."""
     namespace, account = service_account(impersonation.user)
     needed = (
         [Access("impersonate", "", "serviceaccounts", namespace, account)]
@@ -77,14 +76,14 @@ def required_access(impersonation: Impersonation) -> list[Access]:
     )
     needed += [Access("impersonate", "", "groups", "", group) for group in impersonation.groups]
     if impersonation.uid:
-        needed.append(Access("impersonate", GROUP_OF_REVIEWS, "uids", "", impersonation.uid))
+        needed.append(Access("impersonate", AUTHENTICATION_GROUP, "uids", "", impersonation.uid))
     for name, values in impersonation.extra.items():
-        needed += [Access("impersonate", GROUP_OF_REVIEWS, "userextras", "", value, name) for value in values]
+        needed += [Access("impersonate", AUTHENTICATION_GROUP, "userextras", "", value, name) for value in values]
     return needed
 
 
 def impersonated(authorizer: Authorizer, caller: Caller, headers: Iterable[tuple[str, str]]) -> Caller:
-    """The caller that a request acts as: the one who called, unless its headers ask for another.
+    """Return the impersonated caller, or the original caller if the headers request no impersonation.
 
     Raises:
         ApiError: 403, some part of the other identity is not allowed; 400, the headers are invalid.
@@ -98,7 +97,7 @@ def impersonated(authorizer: Authorizer, caller: Caller, headers: Iterable[tuple
 
 
 def to_caller(impersonation: Impersonation) -> Caller:
-    """The identity that is asked for. Pure."""
+    """Build the impersonated caller, with its implied groups."""
     groups = set(impersonation.groups)
     namespace, account = service_account(impersonation.user)
     if account and not groups:
@@ -112,7 +111,7 @@ def to_caller(impersonation: Impersonation) -> Caller:
 
 
 def service_account(user: str) -> tuple[str, str]:
-    """The namespace and name of the service account in a user name; empty if it is not a service account."""
+    """Return the namespace and name in a service account's user name, or empty strings for any other user."""
     if not user.startswith(ACCOUNT_PREFIX):
         return "", ""
     namespace, colon, name = user.removeprefix(ACCOUNT_PREFIX).partition(":")

@@ -26,7 +26,7 @@ JWKS_PATH: Final = "/openid/v1/jwks"
 
 
 class Authentication(NamedTuple):
-    """What other parts of a member use."""
+    """The authentication components that other parts of a member use."""
 
     authenticator: Authenticator
     accounts: ServiceAccountTokens
@@ -66,7 +66,10 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
 
 
 def openid_pages(accounts: ServiceAccountTokens, address: str) -> dict[str, Callable[[], tuple[str, bytes]]]:
-    """The pages that external verifiers of this cluster's tokens read, as path to content type and body. `address`: REST's."""
+    """Return the OIDC discovery pages for external token verifiers, by path.
+
+    Each function returns a content type and a body. `address` is the address of the REST API.
+    """
     jwks_uri = f"https://{address}{JWKS_PATH}"
     return {
         CONFIGURATION_PATH: lambda: ("application/json", msgspec.json.encode(accounts.configuration(jwks_uri))),

@@ -40,11 +40,11 @@ class OidcError(Exception):
 
 
 def caller_of(config: OidcConfig, claims: Mapping[str, Any], now: float) -> Caller:
-    """The caller that verified claims identify. Pure. Raises OidcError."""
+    """Return the caller that verified claims identify. Pure. Raises OidcError."""
     expires = claims.get("exp")
     if not isinstance(expires, int | float) or expires < now - SKEW_S:
         raise OidcError("the token has expired")
-    if isinstance(begins := claims.get("nbf"), int | float) and begins > now + SKEW_S:
+    if isinstance(not_before := claims.get("nbf"), int | float) and not_before > now + SKEW_S:
         raise OidcError("the token is not valid yet")
     audience = claims.get("aud", ())
     audiences = (audience,) if isinstance(audience, str) else audience
@@ -75,7 +75,7 @@ Fetch = Callable[[str], Awaitable[dict[str, Any]]]
 
 
 class Oidc:
-    """One issuer."""
+    """Verifies the ID tokens of one issuer."""
 
     def __init__(self, config: OidcConfig, clock: Clock, fetch: Fetch | None = None) -> None:
         self._config = config
@@ -86,7 +86,7 @@ class Oidc:
         self._fetch_lock = asyncio.Lock()
 
     async def caller(self, token: str) -> Caller | None:
-        """The token's owner; None: it is from another issuer. Raises OidcError."""
+        """Return the token's owner, or None if it is from another issuer. Raises OidcError."""
         try:
             header = jwt.get_unverified_header(token)
             unverified = jwt.decode(token, options={"verify_signature": False})
@@ -108,17 +108,17 @@ class Oidc:
         return caller_of(self._config, claims, self._clock.now().timestamp())
 
     async def _key(self, kid: str) -> jwt.PyJWK:
-        found = self._find(kid)
-        if found is None:
+        key = self._find(kid)
+        if key is None:
             async with self._fetch_lock:
-                found = self._find(kid)
-                if found is None and self._clock.monotonic() - self._fetched_at >= REFETCH_S:
+                key = self._find(kid)
+                if key is None and self._clock.monotonic() - self._fetched_at >= REFETCH_S:
                     self._fetched_at = self._clock.monotonic()
                     await self._refresh_keys()
-                    found = self._find(kid)
-        if found is None:
+                    key = self._find(kid)
+        if key is None:
             raise OidcError("the token is signed by a key that its issuer does not publish")
-        return found
+        return key
 
     def _find(self, kid: str) -> jwt.PyJWK | None:
         if not kid and len(self._keys) == 1:
@@ -129,27 +129,27 @@ class Oidc:
         issuer = self._config.issuer_url
         try:
             async with asyncio.timeout(TIMEOUT_S):
-                found = await self._fetch(f"{issuer.rstrip('/')}/.well-known/openid-configuration")
-                if found.get("issuer") != issuer:
+                discovery = await self._fetch(f"{issuer.rstrip('/')}/.well-known/openid-configuration")
+                if discovery.get("issuer") != issuer:
                     raise OidcError(
-                        f"issuer mismatch: the discovery document of {issuer} names the issuer {found.get('issuer')}"
+                        f"issuer mismatch: the discovery document of {issuer} names the issuer {discovery.get('issuer')}"
                     )
-                keys = (await self._fetch(str(found.get("jwks_uri", "")))).get("keys", ())
+                keys = (await self._fetch(str(discovery.get("jwks_uri", "")))).get("keys", ())
         except (OSError, TimeoutError, ValueError, aiohttp.ClientError) as error:
             log.warning("cannot fetch the signing keys of the OIDC issuer %s: %s", issuer, error or "timeout")
             raise OidcError("cannot fetch the signing keys of the OIDC issuer") from None
-        kept: dict[str, jwt.PyJWK] = {}
+        keys_by_id: dict[str, jwt.PyJWK] = {}
         for number, key in enumerate(keys):
             try:
                 parsed = jwt.PyJWK(key)
             except jwt.PyJWTError:
                 continue  # an unsupported key type: tokens signed with it are not accepted
-            kept[str(key.get("kid", number))] = parsed
-        self._keys = kept
+            keys_by_id[str(key.get("kid", number))] = parsed
+        self._keys = keys_by_id
 
 
 class _Fetcher:
-    """GET of JSON documents over HTTPS."""
+    """Fetches JSON documents over HTTPS."""
 
     def __init__(self, ca_pem: str) -> None:
         self._tls = ssl.create_default_context(cadata=ca_pem) if ca_pem else ssl.create_default_context()

@@ -1,10 +1,10 @@
-"""TokenReview and SelfSubjectReview: whose token is this, and who am I.
+"""TokenReview identifies the owner of a token, and SelfSubjectReview identifies the caller.
 
-Answered by the same `Authenticator` as every request, so a webhook that asks gets the answer that the API itself would
-act on.
+Both use the same `Authenticator` as every request, so a webhook that asks gets the answer that the API itself would act
+on.
 """
 
-# ruff: noqa: ARG002 - methods take what the protocol gives them
+# ruff: noqa: ARG002 - the protocol defines the signatures
 
 from __future__ import annotations
 
@@ -25,19 +25,19 @@ class TokenReviews(Virtual):
         self._authenticator = authenticator
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """The review with its status. A token that is invalid is not an error: `authenticated` is false."""
+        """Return the review with its status. A token that is invalid is not an error: `authenticated` is false."""
         spec = document.get("spec") or {}
         token, audiences = spec.get("token") or "", tuple(spec.get("audiences") or ())
         if not token:
             raise bad_request("token is required for TokenReview in authentication")
         try:
-            found, shared = await self._authenticator.token(token, audiences)
+            owner, valid_audiences = await self._authenticator.token(token, audiences)
         except CredentialError as error:
             document["status"] = {"user": {}, "error": f"invalid bearer token: {error}"}
         else:
-            document["status"] = {"authenticated": True, "user": user_info(found)}
-            if shared:
-                document["status"]["audiences"] = list(shared)
+            document["status"] = {"authenticated": True, "user": user_info(owner)}
+            if valid_audiences:
+                document["status"]["audiences"] = list(valid_audiences)
         return document
 
 
@@ -45,13 +45,13 @@ class SelfSubjectReviews(Virtual):
     """Answers SelfSubjectReviews: what `kubectl auth whoami` asks."""
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """The caller, after impersonation."""
+        """Return the review with the caller's identity, after impersonation."""
         document["status"] = {"userInfo": user_info(caller)}
         return document
 
 
 def user_info(caller: Caller) -> dict[str, Any]:
-    """A caller as authentication/v1's UserInfo."""
+    """Return a caller as authentication/v1's UserInfo."""
     info: dict[str, Any] = {"username": caller.user}
     if caller.uid:
         info["uid"] = caller.uid

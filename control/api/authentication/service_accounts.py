@@ -1,10 +1,10 @@
-"""Service-account tokens: made for a ServiceAccount, bound to an object, valid only while both exist.
+"""Service account tokens. A token is valid only while its ServiceAccount and its bound object exist.
 
 A token is a JWT with Kubernetes' claims (KEP-1205): issuer, audience, times, and under `kubernetes.io` the account and
-what the token is bound to, each with its uid. Its signature is checked once and remembered by the token's hash; all
-that can change is checked at every use, from this member's own store: the times, the account, and the pod, Secret or
-Node that it is bound to. An object that is not there makes a member check again after a read barrier, because the
-member may just be lagging.
+the bound object, each with its uid. Its signature is checked once and cached by the token's hash. Everything that can
+change is checked at every use, from this member's own store: the times, the account, and the pod, Secret or Node that
+it is bound to. If an object is missing, the member checks again after a read barrier, because the member may just be
+lagging.
 
 Tokens of Secrets (the legacy kind) never expire: they are valid while the Secret holds exactly this token.
 """
@@ -31,7 +31,7 @@ CLAIM: Final = "kubernetes.io"
 LEGACY_CLAIM: Final = "kubernetes.io/serviceaccount/"
 EXTRA: Final = "authentication.kubernetes.io/"
 
-MIN_LIFE_S: Final = 600  # of a requested token
+MIN_LIFE_S: Final = 600  # the shortest lifetime that can be requested
 MAX_LIFE_S: Final = 1 << 32
 DEFAULT_LIFE_S: Final = 3600
 # A deleted object's tokens stay valid this long after its grace period, so that it can clean up.
@@ -58,7 +58,7 @@ class Reader(Protocol):
 
 
 class Keys(Protocol):
-    """Where the keys are."""
+    """The source of the current signing keys."""
 
     @property
     def keys(self) -> ServiceAccountKeys: ...
@@ -87,7 +87,7 @@ class Reference:
 
 
 class ServiceAccountTokens:
-    """Makes and checks tokens.
+    """Issues and verifies tokens.
 
     Args:
         issuers: the first is used for new tokens; all are accepted.
@@ -118,7 +118,7 @@ class ServiceAccountTokens:
         """The current keys."""
         return self._keys.keys
 
-    # --- making ---
+    # --- issuing ---
 
     def issue(
         self,
@@ -130,12 +130,12 @@ class ServiceAccountTokens:
         life_s: int = DEFAULT_LIFE_S,
         bound: Sequence[Reference] = (),
     ) -> tuple[str, str]:
-        """A token for an account, and when it expires (RFC 3339)."""
+        """Issue a token for a service account. Return it with its expiry time (RFC 3339)."""
         issued = self._clock.now().replace(microsecond=0)
         now = int(issued.timestamp())
-        about: dict[str, Any] = {"namespace": namespace, "serviceaccount": {"name": account, "uid": uid}}
+        private_claims: dict[str, Any] = {"namespace": namespace, "serviceaccount": {"name": account, "uid": uid}}
         for reference in bound:
-            about[reference.kind] = {"name": reference.name, "uid": reference.uid}
+            private_claims[reference.kind] = {"name": reference.name, "uid": reference.uid}
         claims = {
             "aud": list(audiences or self.audiences),
             "exp": now + life_s,
@@ -144,12 +144,12 @@ class ServiceAccountTokens:
             "iss": self.issuers[0],
             "jti": self._entropy.uid(),
             "sub": f"{ACCOUNT_PREFIX}{namespace}:{account}",
-            CLAIM: about,
+            CLAIM: private_claims,
         }
         return self.keys.sign(claims), rfc3339(issued + dt.timedelta(seconds=life_s))
 
     def issue_legacy(self, namespace: str, account: str, uid: str, secret: str) -> str:
-        """The token that a Secret of type kubernetes.io/service-account-token holds."""
+        """Issue a token for a Secret of type kubernetes.io/service-account-token."""
         return self.keys.sign(
             {
                 "iss": LEGACY_ISSUER,
@@ -164,22 +164,22 @@ class ServiceAccountTokens:
     # --- checking ---
 
     def claims(self, token: str) -> dict[str, Any] | None:
-        """The claims of a token that this cluster issued; None for any other token."""
-        known = hashlib.sha256(token.encode()).digest()
-        found = self._verified.get(known)
-        if found is None:
+        """Return the claims of a token that this cluster issued; None for any other token."""
+        digest = hashlib.sha256(token.encode()).digest()
+        claims = self._verified.get(digest)
+        if claims is None:
             try:
-                found = self.keys.verified(token)
+                claims = self.keys.verified(token)
             except UnknownKeyError:
                 return None
             if len(self._verified) >= TOKEN_CACHE_SIZE:
                 self._verified.clear()
-            self._verified[known] = found
-        return found if found.get("iss") in (*self.issuers, LEGACY_ISSUER) else None
+            self._verified[digest] = claims
+        return claims if claims.get("iss") in (*self.issuers, LEGACY_ISSUER) else None
 
     async def check(self, token: str, audiences: Sequence[str] = ()) -> tuple[Caller, tuple[str, ...]] | None:
-        """A token's owner, and which of `audiences` (default: the API's) it is valid for; None: not issued by this
-        cluster.
+        """Return a token's owner and the `audiences` that it is valid for (default: the API's). Return None if this
+        cluster did not issue the token.
 
         Raises:
             TokenError: this cluster issued it, but it is not valid, or no longer.
@@ -187,44 +187,48 @@ class ServiceAccountTokens:
         claims = self.claims(token)
         if claims is None:
             return None
-        wanted = tuple(audiences) or self.audiences
+        requested = tuple(audiences) or self.audiences
         try:
             if claims["iss"] == LEGACY_ISSUER:
-                return await self._legacy(token, claims), _shared(wanted, self.audiences)
-            return await self._bound(claims, wanted)
+                return await self._check_legacy_token(token, claims), _common_audiences(requested, self.audiences)
+            return await self._check_bound_token(claims, requested)
         except (KeyError, TypeError, AttributeError, ValueError) as error:
             raise TokenError(f"the token's claims cannot be read: {error!r}") from None
 
-    async def _bound(self, claims: dict[str, Any], wanted: tuple[str, ...]) -> tuple[Caller, tuple[str, ...]]:
+    async def _check_bound_token(
+        self, claims: dict[str, Any], requested: tuple[str, ...]
+    ) -> tuple[Caller, tuple[str, ...]]:
         now = self._clock.now().timestamp()
         if claims["exp"] < now - SKEW_S:
             raise TokenError("the token has expired")
         if max(claims.get("nbf", 0), claims.get("iat", 0)) > now + SKEW_S:
             raise TokenError("the token is not valid yet: check that the members' clocks are synchronized")
         audience = claims.get("aud", ())
-        given = (audience,) if isinstance(audience, str) else tuple(audience)
-        shared = _shared(wanted, given)
-        about = claims[CLAIM]
-        namespace, account = about["namespace"], about["serviceaccount"]
+        token_audiences = (audience,) if isinstance(audience, str) else tuple(audience)
+        valid_audiences = _common_audiences(requested, token_audiences)
+        private_claims = claims[CLAIM]
+        namespace, account = private_claims["namespace"], private_claims["serviceaccount"]
         extra: dict[str, tuple[str, ...]] = {CREDENTIAL_ID: (f"JTI={claims['jti']}",)} if claims.get("jti") else {}
-        await self._exists(f"/core/serviceaccounts/{namespace}/{account['name']}", account["uid"], "service account")
+        await self._require_object(
+            f"/core/serviceaccounts/{namespace}/{account['name']}", account["uid"], "service account"
+        )
         for kind, (prefix, namespaced) in BOUND_OBJECT_CLAIMS.items():
-            reference = about.get(kind)
+            reference = private_claims.get(kind)
             if reference is None:
                 continue
             if kind != "secret":
                 extra[f"{EXTRA}{kind}-name"] = (reference["name"],)
                 extra[f"{EXTRA}{kind}-uid"] = (reference["uid"],)
-            if kind == "node" and "pod" in about:
+            if kind == "node" and "pod" in private_claims:
                 continue  # the node only says where the pod is; the token is bound to the pod
-            where = f"{prefix}{namespace}/" if namespaced else prefix
-            await self._exists(where + reference["name"], reference["uid"], kind)
-        return service_account(namespace, account["name"], account["uid"], extra), shared
+            key_prefix = f"{prefix}{namespace}/" if namespaced else prefix
+            await self._require_object(key_prefix + reference["name"], reference["uid"], kind)
+        return service_account(namespace, account["name"], account["uid"], extra), valid_audiences
 
-    async def _legacy(self, token: str, claims: dict[str, Any]) -> Caller:
+    async def _check_legacy_token(self, token: str, claims: dict[str, Any]) -> Caller:
         namespace, secret = claims[f"{LEGACY_CLAIM}namespace"], claims[f"{LEGACY_CLAIM}secret.name"]
         name, uid = claims[f"{LEGACY_CLAIM}service-account.name"], claims[f"{LEGACY_CLAIM}service-account.uid"]
-        await self._exists(f"/core/serviceaccounts/{namespace}/{name}", uid, "service account")
+        await self._require_object(f"/core/serviceaccounts/{namespace}/{name}", uid, "service account")
 
         def problem_of(stored: _Object | None) -> str:
             if stored is None or stored.metadata.deletion_timestamp:
@@ -236,8 +240,8 @@ class ServiceAccountTokens:
         await self._require(f"/core/secrets/{namespace}/{secret}", problem_of)
         return service_account(namespace, name, uid, {})
 
-    async def _exists(self, key: str, uid: str, what: str) -> None:
-        await self._require(key, lambda stored: self._problem(stored, uid, what, key))
+    async def _require_object(self, key: str, uid: str, kind: str) -> None:
+        await self._require(key, lambda stored: self._problem(stored, uid, kind, key))
 
     async def _require(self, key: str, problem_of: Callable[[_Object | None], str]) -> None:
         """Raise TokenError if the object still has a problem after this member has caught up."""
@@ -251,15 +255,15 @@ class ServiceAccountTokens:
         if problem:
             raise TokenError(problem)
 
-    def _problem(self, held: _Object | None, uid: str, what: str, key: str) -> str:
+    def _problem(self, stored: _Object | None, uid: str, kind: str, key: str) -> str:
         name = key.split("/", 3)[3]
-        if held is None:
-            return f"the token's {what} {name} no longer exists"
-        if held.metadata.uid != uid:
-            return f"the token's {what} {name} was deleted and recreated"
-        deleted = held.metadata.deletion_timestamp
+        if stored is None:
+            return f"the token's {kind} {name} no longer exists"
+        if stored.metadata.uid != uid:
+            return f"the token's {kind} {name} was deleted and recreated"
+        deleted = stored.metadata.deletion_timestamp
         if deleted and parse_time(deleted).timestamp() + MARGIN_S < self._clock.now().timestamp():
-            return f"the token's {what} {name} is being deleted"
+            return f"the token's {kind} {name} is being deleted"
         return ""
 
     async def _read(self, key: str) -> _Object | None:
@@ -269,7 +273,7 @@ class ServiceAccountTokens:
     # --- discovery ---
 
     def configuration(self, jwks_uri: str) -> dict[str, Any]:
-        """The OpenID provider's metadata (OIDC Discovery 1.0), for external token verifiers."""
+        """Return the OpenID provider's metadata (OIDC Discovery 1.0), for external token verifiers."""
         return {
             "issuer": self.issuers[0],
             "jwks_uri": jwks_uri,
@@ -279,9 +283,9 @@ class ServiceAccountTokens:
         }
 
 
-def _shared(wanted: Sequence[str], given: Sequence[str]) -> tuple[str, ...]:
-    """The audiences that were requested and that the token was issued for. Raises TokenError if there are none."""
-    found = tuple(item for item in wanted if item in given)
-    if not found:
-        raise TokenError(f"the token's audiences are {', '.join(given)}, not {', '.join(wanted)}")
-    return found
+def _common_audiences(requested: Sequence[str], token_audiences: Sequence[str]) -> tuple[str, ...]:
+    """Return the audiences that were requested and that the token was issued for. Raises TokenError if there are none."""
+    common = tuple(audience for audience in requested if audience in token_audiences)
+    if not common:
+        raise TokenError(f"the token's audiences are {', '.join(token_audiences)}, not {', '.join(requested)}")
+    return common

@@ -1,5 +1,4 @@
-"""The subresource serviceaccounts/token: a token for a service account, for some audiences, for a while, bound to an
-object.
+"""The subresource serviceaccounts/token: issues a token with the requested audiences, lifetime and bound object.
 
 A bound token is valid while its pod, Secret or Node exists with the uid that it has now. For a pod, the token also
 names the node, so that a reviewer learns where it is used from (KEP-4193). Source: KEP-1205 and Kubernetes'
@@ -47,27 +46,29 @@ class TokenRequests:
         caller: Caller,
         options: pb.WriteOptions,  # noqa: ARG002 - nothing is stored
     ) -> Document:
-        """The request with its status: the token and when it expires."""
+        """Return the request with its status: the token and when it expires."""
         type_meta = document.setdefault("apiVersion", API_VERSION), document.setdefault("kind", KIND)
         if type_meta != (API_VERSION, KIND):
             raise bad_request(
                 f"the body is a {type_meta[1]} ({type_meta[0]}), but the request is for {KIND} ({API_VERSION})"
             )
         metadata = document.setdefault("metadata", {})
-        for field, own in (("name", name), ("namespace", namespace)):
-            given = metadata.setdefault(field, own) or own
-            metadata[field] = given
-            if given != own:
-                raise bad_request(f"the {field} of the object ({given}) does not match the {field} on the URL ({own})")
+        for field, url_value in (("name", name), ("namespace", namespace)):
+            body_value = metadata.setdefault(field, url_value) or url_value
+            metadata[field] = body_value
+            if body_value != url_value:
+                raise bad_request(
+                    f"the {field} of the object ({body_value}) does not match the {field} on the URL ({url_value})"
+                )
         spec = document.setdefault("spec", {})
         if not isinstance(spec, dict):
             raise bad_request("spec must be an object")
-        life = self._life(spec, name)
+        lifetime_s = self._lifetime(spec, name)
         audiences = spec.get("audiences") or list(self._tokens.audiences)
         if not isinstance(audiences, list) or not all(isinstance(item, str) for item in audiences):
             raise bad_request("spec.audiences must be a list of strings")
         if caller.node:
-            await self._restrict(caller.node, spec.get("boundObjectRef"), resource, namespace, name)
+            await self._require_pod_on_node(caller.node, spec.get("boundObjectRef"), resource, namespace, name)
         account = await self._read(resource, namespace, name)
         uid = account["metadata"]["uid"]
         if metadata.get("uid") not in (None, "", uid):
@@ -77,82 +78,87 @@ class TokenRequests:
                 f"the UID in the token request ({metadata['uid']}) does not match the UID of the service account ({uid})",
             )
         metadata["uid"] = uid
-        references = await self._bound(spec.get("boundObjectRef"), namespace, name)
-        token, ends = self._tokens.issue(namespace, name, uid, audiences=audiences, life_s=life, bound=references)
-        spec["audiences"], spec["expirationSeconds"] = audiences, life
+        references = await self._bound_references(spec.get("boundObjectRef"), namespace, name)
+        token, expires_at = self._tokens.issue(
+            namespace, name, uid, audiences=audiences, life_s=lifetime_s, bound=references
+        )
+        spec["audiences"], spec["expirationSeconds"] = audiences, lifetime_s
         metadata["creationTimestamp"] = self._context.time().timestamp
-        document["status"] = {"token": token, "expirationTimestamp": ends}
+        document["status"] = {"token": token, "expirationTimestamp": expires_at}
         return document
 
     async def for_pod(
         self, namespace: str, account: str, pod: str, uid: str, audience: str, seconds: int
     ) -> tuple[str, int]:
-        """A token for a pod's volume, requested by the agent that runs it, and how many seconds it is valid. Raises
-        ApiError.
+        """Issue a token for a pod's volume at its agent's request. Return the token and its lifetime in seconds.
+
+        Raises ApiError.
         """
-        wanted = {
+        spec = {
             "audiences": [audience] if audience else [],
             "expirationSeconds": seconds or DEFAULT_LIFE_S,
             "boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": pod, "uid": uid},
         }
         accounts = self._context.registry.find(api_version="v1", kind="ServiceAccount")
-        document: Document = {"spec": wanted}
-        answer = await self.act(accounts, namespace, account, document, anonymous(), pb.WriteOptions())
-        return answer["status"]["token"], answer["spec"]["expirationSeconds"]
+        document: Document = {"spec": spec}
+        response = await self.act(accounts, namespace, account, document, anonymous(), pb.WriteOptions())
+        return response["status"]["token"], response["spec"]["expirationSeconds"]
 
-    async def _restrict(self, node: str, reference: Any, resource: Resource, namespace: str, name: str) -> None:
-        """An agent gets tokens for the pods of its node only (NodeRestriction). Raises ApiError 403."""
-        why = ""
+    async def _require_pod_on_node(
+        self, node: str, reference: Any, resource: Resource, namespace: str, name: str
+    ) -> None:
+        """Raise ApiError 403 unless the token is bound to a pod on the agent's own node (NodeRestriction)."""
+        reason = ""
         if not isinstance(reference, dict) or reference.get("kind") != "Pod" or not reference.get("name"):
-            why = "node requested token not bound to a pod"
+            reason = "node requested token not bound to a pod"
         elif not reference.get("uid"):
-            why = "node requested token with a pod binding without a uid"
+            reason = "node requested token with a pod binding without a uid"
         else:
             pods = self._context.registry.find(api_version="v1", kind="Pod")
             pod = await self._read(pods, namespace, str(reference["name"]))
             if pod.get("spec", {}).get("nodeName") != node:
-                why = "node requested token bound to a pod scheduled on a different node"
-        if why:
-            raise forbidden(resource.plural, name, why)
+                reason = "node requested token bound to a pod scheduled on a different node"
+        if reason:
+            raise forbidden(resource.plural, name, reason)
 
-    def _life(self, spec: Document, name: str) -> int:
-        given = spec.get("expirationSeconds")
-        life = DEFAULT_LIFE_S if given is None else given
+    def _lifetime(self, spec: Document, name: str) -> int:
+        requested = spec.get("expirationSeconds")
+        lifetime_s = DEFAULT_LIFE_S if requested is None else requested
         errors = ErrorList()
-        if not isinstance(life, int) or isinstance(life, bool):
+        if not isinstance(lifetime_s, int) or isinstance(lifetime_s, bool):
             raise bad_request("spec.expirationSeconds must be an integer")
-        if life < MIN_LIFE_S:
-            errors.invalid("spec.expirationSeconds", life, "may not specify a duration less than 10 minutes")
-        elif life > MAX_LIFE_S:
-            errors.invalid("spec.expirationSeconds", life, "may not specify a duration larger than 2^32 seconds")
+        if lifetime_s < MIN_LIFE_S:
+            errors.invalid("spec.expirationSeconds", lifetime_s, "may not specify a duration less than 10 minutes")
+        elif lifetime_s > MAX_LIFE_S:
+            errors.invalid("spec.expirationSeconds", lifetime_s, "may not specify a duration larger than 2^32 seconds")
         errors.refuse(KIND, name, "authentication.k8s.io")
-        return life
+        return lifetime_s
 
-    async def _bound(self, reference: Any, namespace: str, account: str) -> list[Reference]:
+    async def _bound_references(self, reference: Any, namespace: str, account: str) -> list[Reference]:
         if not reference:
             return []
         if not isinstance(reference, dict):
             raise bad_request("spec.boundObjectRef must be an object")
         kind, name, uid = reference.get("kind"), str(reference.get("name") or ""), reference.get("uid")
-        wanted = _KINDS.get(str(kind))
-        if wanted is None or reference.get("apiVersion") not in (None, "", "v1"):
+        claim = _KINDS.get(str(kind))
+        if claim is None or reference.get("apiVersion") not in (None, "", "v1"):
             raise bad_request(
                 f"cannot bind token to a {kind!r} ({reference.get('apiVersion')}): a token can be bound only to a "
                 "Pod, Secret or Node (v1)"
             )
         resource = self._context.registry.find(api_version="v1", kind=str(kind))
-        held = await self._read(resource, namespace if BOUND_OBJECT_CLAIMS[wanted][1] else "", name)
-        own = held["metadata"]["uid"]
-        if uid and uid != own:
+        bound_object = await self._read(resource, namespace if BOUND_OBJECT_CLAIMS[claim][1] else "", name)
+        stored_uid = bound_object["metadata"]["uid"]
+        if uid and uid != stored_uid:
             raise conflict(
                 resource.plural,
                 name,
-                f"the UID in the bound object reference ({uid}) does not match the UID in record ({own})",
+                f"the UID in the bound object reference ({uid}) does not match the UID in record ({stored_uid})",
             )
-        found = [Reference(wanted, name, own)]
-        if wanted == "pod":
-            found += await self._node_of(held, name, account)
-        return found
+        references = [Reference(claim, name, stored_uid)]
+        if claim == "pod":
+            references += await self._node_of(bound_object, name, account)
+        return references
 
     async def _node_of(self, pod: Mapping[str, Any], name: str, account: str) -> list[Reference]:
         spec = pod.get("spec", {})

@@ -27,7 +27,7 @@ class BootstrapTokens:
         self._tokens = tokens
 
     async def caller(self, token: str) -> Caller | None:
-        """The token's owner; None: not a join token, or no longer valid."""
+        """Return the token's owner, or None if it is not a valid join token."""
         if len(token) != _TOKEN_LENGTH or token[_ID_LENGTH] != ".":
             return None
         try:
@@ -49,27 +49,27 @@ class StaticTokens:
         return cls(parse(path.read_text(encoding="utf-8-sig"), str(path)))
 
     def caller(self, token: str) -> Caller | None:
-        """The token's owner; None: it is not in the file."""
+        """Return the token's owner, or None if it is not in the file."""
         return self._callers.get(_hash(token))
 
 
-def parse(text: str, what: str) -> dict[str, Caller]:
-    """Tokens and their holders. Raises ValueError."""
-    found: dict[str, Caller] = {}
+def parse(text: str, filename: str) -> dict[str, Caller]:
+    """Parse a token file into callers by token. Raises ValueError."""
+    callers: dict[str, Caller] = {}
     for number, row in enumerate(csv.reader(text.splitlines(), skipinitialspace=True), start=1):
         fields = [field.strip() for field in row]
         if not any(fields) or fields[0].startswith("#"):
             continue
         if len(fields) < 3:
-            raise ValueError(f"{what}, line {number}: needs at least three columns: token,user,uid[,groups]")
+            raise ValueError(f"{filename}, line {number}: needs at least three columns: token,user,uid[,groups]")
         token, user, uid = fields[:3]
         if not token or not user:
-            raise ValueError(f"{what}, line {number}: the token and the user must not be empty")
-        if token in found:
-            raise ValueError(f"{what}, line {number}: duplicate token")
+            raise ValueError(f"{filename}, line {number}: the token and the user must not be empty")
+        if token in callers:
+            raise ValueError(f"{filename}, line {number}: duplicate token")
         groups = (group.strip() for group in (fields[3] if len(fields) > 3 else "").split(","))
-        found[token] = Caller(user, frozenset((*filter(None, groups), AUTHENTICATED)), uid=uid)
-    return found
+        callers[token] = Caller(user, frozenset((*filter(None, groups), AUTHENTICATED)), uid=uid)
+    return callers
 
 
 def _hash(token: str) -> bytes:

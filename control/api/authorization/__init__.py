@@ -7,8 +7,8 @@ reason for refusing. `ClusterAuthorizer` asks in this order, and the first that 
     node_authorizer.py                  an agent's certificate: what its node and the pods bound to it need
     rbac.py                             the rules of the roles that the caller is bound to
 
-Authorization sees a request before its document is known. What depends on the document is asked of the same authorizer
-later: escalation.py lets nobody grant what they do not hold, and admission narrows what agents write.
+Authorization sees a request before its document is known. Checks that depend on the document use the same authorizer
+later: escalation.py prevents privilege escalation, and admission restricts the writes of agents.
 """
 
 from __future__ import annotations

@@ -14,10 +14,9 @@ from steersman.errors import ApiError, forbidden
 
 
 class Access(NamedTuple):
-    """What is asked: a verb on a resource (with `subresource`) of a group, in a namespace ("" the whole cluster),
-    perhaps of one name; or, with `path`, a verb on a path that is not a resource.
+    """A verb on a resource or, if `path` is set, on a non-resource URL. An empty namespace means the whole cluster.
 
-    A tuple and not a dataclass: it is made and hashed for every request, in a third of the time.
+    An Access is created and hashed for every request, and a tuple does that in a third of a dataclass's time.
     """
 
     verb: str  # "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", …; of a path: the HTTP method
@@ -45,23 +44,23 @@ class Authorizer(Protocol):
     """Decides without side effects and without waiting; called for every request."""
 
     def refusal(self, caller: Caller, access: Access) -> str | None:
-        """None, or a clause to add to the refusal ("" for none)."""
+        """Return None to allow the access, or else the reason for refusing, which may be empty."""
         ...
 
 
 def require(authorizer: Authorizer, caller: Caller, access: Access) -> None:
-    """Authorize an access. Raises ApiError Forbidden in Kubernetes' words when the caller may not."""
-    why = authorizer.refusal(caller, access)
-    if why is not None:
+    """Raise ApiError Forbidden, with Kubernetes' message, unless the caller is allowed the access."""
+    reason = authorizer.refusal(caller, access)
+    if reason is not None:
         trail.annotate(trail.DECISION, "forbid")
-        trail.annotate(trail.REASON, why)
-        raise denied(caller, access, why)
+        trail.annotate(trail.REASON, reason)
+        raise denied(caller, access, reason)
 
 
-def denied(caller: Caller, access: Access, why: str = "") -> ApiError:
-    """The refusal."""
+def denied(caller: Caller, access: Access, reason: str = "") -> ApiError:
+    """Build the Forbidden error for a refused access."""
     refusal_text = f'User "{caller.user}" {access}'
-    message = f"{refusal_text}: {why}" if why else refusal_text
+    message = f"{refusal_text}: {reason}" if reason else refusal_text
     if access.path:
         return ApiError("Forbidden", f"forbidden: {message}")
     return forbidden(access.resource, access.name, message, group=access.group)

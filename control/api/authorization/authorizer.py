@@ -1,4 +1,4 @@
-"""The authorizer of a member: short-cut, node authorizer, RBAC (see the package)."""
+"""A member's authorizer: allows superusers, then asks the node authorizer, then RBAC."""
 
 from __future__ import annotations
 
@@ -31,26 +31,26 @@ class ClusterAuthorizer:
         self.nodes = NodeAuthorizer(store)
 
     def refusal(self, caller: Caller, access: Access) -> str | None:
-        """None, or a clause to add to the refusal ("" for none)."""
+        """Return None to allow the access, or else the reason for refusing, which may be empty."""
         if not PRIVILEGED_GROUPS.isdisjoint(caller.groups):
             return None
         node = caller.node
-        by_node = self.nodes.refusal(node, access) if node else ""
-        if by_node is None:
+        node_refusal = self.nodes.refusal(node, access) if node else ""
+        if node_refusal is None:
             return None
-        by_role = self.roles.refusal(caller, access)
-        if by_role is None:
+        rbac_refusal = self.roles.refusal(caller, access)
+        if rbac_refusal is None:
             return None
         if (access.group, access.resource) == CLAIM_METRICS:
             return self.refusal(caller, access._replace(group=""))
-        if (to_claims := access_to_claims(self._store, access)) and self.roles.refusal(caller, to_claims) is None:
+        if (claim_access := access_to_claims(self._store, access)) and self.roles.refusal(caller, claim_access) is None:
             return None
-        return "\n".join(filter(None, (by_node, by_role)))
+        return "\n".join(filter(None, (node_refusal, rbac_refusal)))
 
     def rules_of(self, caller: Caller, namespace: str) -> Rules:
-        """What a caller may do in a namespace: for SelfSubjectRulesReview and escalation checks."""
+        """Return a caller's rules in a namespace, for SelfSubjectRulesReview and escalation checks."""
         bound, problem = self.roles.rules_of(caller, namespace)
-        rules = dict.fromkeys((*(EVERYTHING if is_superuser(caller) else ()), *bound))  # `cluster-admin` says the same
+        rules = dict.fromkeys((*(EVERYTHING if is_superuser(caller) else ()), *bound))  # `cluster-admin` repeats these
         problems = [problem] if problem else []
         if caller.node:
             problems.insert(0, "node authorizer does not support user rule resolution")

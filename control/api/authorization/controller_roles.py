@@ -1,9 +1,10 @@
-"""The roles `system:controller:…` that Kubernetes gives its own controllers, each bound to the service account in
-`kube-system` that has the role's name. Steersman's controllers act as the member they run in and need none of them;
-other software does: a controller that somebody runs beside them, or a tool that asks what a controller may do.
+"""The `system:controller:…` roles that Kubernetes gives its own controllers.
 
-Source: plugin/pkg/auth/authorizer/rbac/bootstrappolicy, controller_policy.go; what its feature gates leave out by
-default is not here.
+Each role is bound to the service account of the same name in `kube-system`. Steersman's controllers act as their member
+and do not need these roles. They exist for third-party controllers, and for tools that inspect a controller's
+permissions.
+
+Source: plugin/pkg/auth/authorizer/rbac/bootstrappolicy, controller_policy.go, with the default feature gates.
 """
 
 from __future__ import annotations

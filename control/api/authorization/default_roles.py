@@ -1,7 +1,7 @@
 """The roles and bindings that every cluster has: Kubernetes' bootstrap policy, as data.
 
-`notation.py` defines their notation, `controller_roles.py` has those of Kubernetes' own controllers; `reconcile.py`
-writes what is missing at the start of each term of leadership.
+`notation.py` defines the notation, and `controller_roles.py` has the roles of Kubernetes' own controllers. Each new
+leader recreates missing roles and bindings (`reconcile.py`).
 
 Source: plugin/pkg/auth/authorizer/rbac/bootstrappolicy, and its test data.
 """
@@ -44,7 +44,7 @@ LABELS: Final = {"kubernetes.io/bootstrapping": "rbac-defaults"}
 AUTOUPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"
 AGGREGATE: Final = "rbac.authorization.k8s.io/aggregate-to-"
 
-# --- what people are given: admin, edit and view are gathered from these ----------------------------------------------
+# --- user-facing roles: admin, edit and view are aggregated from these rules ---
 
 _VIEW: Final = rules(
     (
@@ -127,7 +127,7 @@ _ADMIN: Final = rules(
     (READ_WRITE, GROUP, "rolebindings roles"),
 )
 
-# --- what parts of a cluster are given --------------------------------------------------------------------------------
+# --- roles of cluster components ---
 
 NODE_RULES: Final = rules(
     ("create", AUTHENTICATION, "tokenreviews"),
@@ -155,8 +155,8 @@ NODE_RULES: Final = rules(
     (READ, CERTIFICATES, "clustertrustbundles"),
     ("get", CORE, "serviceaccounts"),
 )
-# Only in the role: no agent hands out devices, so the node authorizer, which uses the rules above, does not know
-# which node they belong to.
+# These rules are in the role but not in NODE_RULES, which the node authorizer uses. No agent allocates devices, so the
+# node authorizer cannot tell which node they belong to.
 _NODE_DEVICES: Final = rules(("get", DEVICES, "resourceclaims"), ("deletecollection", DEVICES, "resourceslices"))
 _SCHEDULER: Final = rules(
     EVENTS,
@@ -248,7 +248,7 @@ CLUSTER_ROLES: Final[Mapping[str, tuple[Rule, ...]]] = {
     ),
     **{f"system:certificates.k8s.io:{signer}-approver": _approver(signer) for signer in _SIGNERS},
     "system:cluster-trust-bundle-discovery": rules((READ, CERTIFICATES, "clustertrustbundles")),
-    **{f"{PREFIX}{name}": found for name, found in CONTROLLER_ROLES.items()},
+    **{f"{PREFIX}{name}": role_rules for name, role_rules in CONTROLLER_ROLES.items()},
     "system:discovery": paths(
         "/api",
         "/api/*",
@@ -383,8 +383,8 @@ NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[Document, ..
         (user("system:kube-scheduler"), account("kube-scheduler")),
     ),
     **{
-        (home, f"{PREFIX}{name}"): (f"{PREFIX}{name}", (account(name),))
-        for home, name in (
+        (namespace, f"{PREFIX}{name}"): (f"{PREFIX}{name}", (account(name),))
+        for namespace, name in (
             ("kube-system", "bootstrap-signer"),
             ("kube-system", "cloud-provider"),
             ("kube-system", "token-cleaner"),
@@ -395,24 +395,27 @@ NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[Document, ..
 
 
 def documents() -> list[Document]:
-    """All of it as objects, roles before the bindings that name them."""
+    """Return all default roles and bindings as objects. Roles come before the bindings that refer to them."""
     return [
-        *(_cluster_role(name, found) for name, found in CLUSTER_ROLES.items()),
+        *(_cluster_role(name, role_rules) for name, role_rules in CLUSTER_ROLES.items()),
         *(_aggregated(name) for name in AGGREGATED),
-        *(_object("Role", name, home, rules=_plain(found)) for (home, name), found in NAMESPACE_ROLES.items()),
         *(
-            _object("ClusterRoleBinding", name, roleRef=_ref("ClusterRole", name), subjects=list(found))
-            for name, found in CLUSTER_BINDINGS.items()
+            _object("Role", name, namespace, rules=_rule_documents(role_rules))
+            for (namespace, name), role_rules in NAMESPACE_ROLES.items()
         ),
         *(
-            _object("RoleBinding", name, home, roleRef=_ref("Role", role), subjects=list(found))
-            for (home, name), (role, found) in NAMESPACE_BINDINGS.items()
+            _object("ClusterRoleBinding", name, roleRef=_ref("ClusterRole", name), subjects=list(subjects))
+            for name, subjects in CLUSTER_BINDINGS.items()
+        ),
+        *(
+            _object("RoleBinding", name, namespace, roleRef=_ref("Role", role), subjects=list(subjects))
+            for (namespace, name), (role, subjects) in NAMESPACE_BINDINGS.items()
         ),
     ]
 
 
-def _cluster_role(name: str, found: Iterable[Rule]) -> Document:
-    return _object("ClusterRole", name, rules=_plain(found))
+def _cluster_role(name: str, role_rules: Iterable[Rule]) -> Document:
+    return _object("ClusterRole", name, rules=_rule_documents(role_rules))
 
 
 def _aggregated(name: str) -> Document:
@@ -430,8 +433,8 @@ def _object(kind: str, name: str, namespace: str = "", **parts: Any) -> Document
     return {"apiVersion": f"{GROUP}/v1", "kind": kind, "metadata": metadata, **parts}
 
 
-def _plain(found: Iterable[Rule]) -> list[Document]:
-    return [msgspec.to_builtins(rule) for rule in found]
+def _rule_documents(role_rules: Iterable[Rule]) -> list[Document]:
+    return [msgspec.to_builtins(rule) for rule in role_rules]
 
 
 def _ref(kind: str, name: str) -> Document:

@@ -1,13 +1,13 @@
 """Privilege escalation prevention: users can grant only the permissions that they hold.
 
-Some writes hand out rights, so the right to write is not enough. They are checked here, once the document is known:
+Roles and bindings grant permissions, so permission to write them is not enough. Once the document is known:
 
-    a role            its writer holds every right in it, or may `escalate` that role; an aggregation rule, which gathers rights
-                      that nobody can foresee, needs all of them
-    a binding         its writer holds every right of the role it gives, or may `bind` that role
+- The writer of a role must hold every permission in it, or be allowed to `escalate` the role. An aggregation rule can
+  collect any permission, so it requires all of them.
+- The writer of a binding must hold every permission of the role, or be allowed to `bind` the role.
 
-Administrators and the control plane are exempt. A change of finalizers and owner references alone grants nothing:
-the garbage collector makes such changes with fewer rights. Certificate requests have `signers`. Source: Kubernetes'
+Administrators and the control plane are exempt. A change of finalizers and owner references alone grants nothing: the
+garbage collector makes such changes with fewer rights. `signers.py` checks certificate requests. Source: Kubernetes'
 policybased storage of RBAC.
 """
 
@@ -26,7 +26,7 @@ from control.registry import Document, Resource
 from control.registry.kinds.rbac import GROUP
 from steersman.errors import ApiError, forbidden, not_found
 
-RIGHTS_LIMIT = 50_000  # single rights of one role that are checked; the default role `admin` has about 500
+RIGHTS_LIMIT = 50_000  # the most permissions that are checked in one role; the default role `admin` has about 500
 
 
 def refusal(
@@ -36,22 +36,22 @@ def refusal(
     document: Document,
     old: Mapping[str, Any] | None,
 ) -> ApiError | None:
-    """Why a caller may not write this; None: it grants nothing that they do not hold."""
+    """Return an error if a write would grant permissions that the caller does not hold, otherwise None."""
     if resource.group != GROUP or is_superuser(caller):
         return None
-    if old is not None and _only_held_differently(document, old):
+    if old is not None and _only_gc_fields_changed(document, old):
         return None
-    why: str | ApiError | None
+    reason: str | ApiError | None
     match resource.kind:
         case "Role" | "ClusterRole":
-            why = _role_refusal(authorizer, caller, resource, document, old)
+            reason = _role_refusal(authorizer, caller, resource, document, old)
         case "RoleBinding" | "ClusterRoleBinding":
-            why = _binding_refusal(authorizer, caller, resource, document)
+            reason = _binding_refusal(authorizer, caller, resource, document)
         case _:
             return None
-    if isinstance(why, ApiError) or why is None:
-        return why
-    return forbidden(resource.plural, document["metadata"].get("name", ""), why, group=GROUP)
+    if isinstance(reason, ApiError) or reason is None:
+        return reason
+    return forbidden(resource.plural, document["metadata"].get("name", ""), reason, group=GROUP)
 
 
 def _role_refusal(
@@ -66,12 +66,12 @@ def _role_refusal(
     escalate = Access("escalate", GROUP, resource.plural, namespace, metadata.get("name", ""))
     if authorizer.refusal(caller, escalate) is None:
         return None
-    why = ungranted(authorizer, caller, namespace, _rules(document))
-    if why is None and (document.get("aggregationRule") or (old or {}).get("aggregationRule")):
-        held = authorizer.rules_of(caller, "")
-        if missing((*held.resources, *held.paths), EVERYTHING):
+    reason = ungranted(authorizer, caller, namespace, _rules(document))
+    if reason is None and (document.get("aggregationRule") or (old or {}).get("aggregationRule")):
+        caller_rules = authorizer.rules_of(caller, "")
+        if missing((*caller_rules.resources, *caller_rules.paths), EVERYTHING):
             return "must have cluster-admin privileges to use the aggregationRule"
-    return why
+    return reason
 
 
 def _binding_refusal(
@@ -82,7 +82,7 @@ def _binding_refusal(
     kind, name = role.get("kind", ""), role.get("name", "")
     plural = "roles" if kind == "Role" else "clusterroles"
     if kind not in ("Role", "ClusterRole") or not name:
-        return None  # validation says so
+        return None  # validation reports this
     if authorizer.refusal(caller, Access("bind", GROUP, plural, namespace, name)) is None:
         return None
     granted = authorizer.roles.rules_of_role(kind, name, namespace)
@@ -91,15 +91,15 @@ def _binding_refusal(
     return ungranted(authorizer, caller, namespace, granted)
 
 
-def ungranted(authorizer: ClusterAuthorizer, caller: Caller, namespace: str, wanted: Sequence[Rule]) -> str | None:
-    """What a caller would grant in a namespace without holding it, in Kubernetes' words; None: nothing."""
-    if (count := sum(map(rights_in, wanted))) > RIGHTS_LIMIT:
+def ungranted(authorizer: ClusterAuthorizer, caller: Caller, namespace: str, granted: Sequence[Rule]) -> str | None:
+    """Describe, in Kubernetes' words, the granted permissions that the caller lacks. Return None if there are none."""
+    if (count := sum(map(rights_in, granted))) > RIGHTS_LIMIT:
         return (
             f"the role grants {count} combinations of API group, resource, name and verb, and at most {RIGHTS_LIMIT} "
             "are checked against the user's own permissions: split the role"
         )
-    held = authorizer.rules_of(caller, namespace)
-    lacking = missing((*held.resources, *held.paths), wanted)
+    caller_rules = authorizer.rules_of(caller, namespace)
+    lacking = missing((*caller_rules.resources, *caller_rules.paths), granted)
     if not lacking:
         return None
     listed = "\n".join(str(rule) for rule in compact(lacking))
@@ -107,20 +107,20 @@ def ungranted(authorizer: ClusterAuthorizer, caller: Caller, namespace: str, wan
         f'user "{caller.user}" (groups={quoted(sorted(caller.groups))}) is attempting to grant RBAC permissions not '
         f"currently held:\n{listed}"
     )
-    return f"{message}; resolution errors: [{held.problem}]" if held.problem else message
+    return f"{message}; resolution errors: [{caller_rules.problem}]" if caller_rules.problem else message
 
 
 def _rules(document: Document) -> tuple[Rule, ...]:
     return msgspec.convert(document.get("rules") or (), tuple[Rule, ...])
 
 
-def _only_held_differently(document: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
+def _only_gc_fields_changed(document: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
     """Whether only finalizers and owner references change."""
     if any(document.get(part) != old.get(part) for part in {*document, *old} - {"metadata"}):
         return False
     ignored = ("finalizers", "ownerReferences", "resourceVersion", "managedFields")
     new_rest, old_rest = (
-        {key: value for key, value in one["metadata"].items() if key not in ignored} for one in (document, old)
+        {key: value for key, value in version["metadata"].items() if key not in ignored} for version in (document, old)
     )
     return new_rest == old_rest and any(
         document["metadata"].get(key) != old["metadata"].get(key) for key in ("finalizers", "ownerReferences")

@@ -16,7 +16,7 @@ _PAGES: Final = {"configz": "configz", "healthz": "healthz", "pods": "pods", "ru
 
 
 def rights(path: str) -> tuple[str, ...]:
-    """The subresources of nodes of which one must be allowed, the narrowest first.
+    """Return the node subresources that each allow access to a path, the narrowest first.
 
     >>> rights("metrics/cadvisor")
     ('metrics', 'proxy')

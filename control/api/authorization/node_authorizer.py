@@ -1,12 +1,12 @@
 """The node authorizer: what an agent's certificate (`system:node:NAME` in `system:nodes`) may do over the API.
 
-Steersman's own agent needs none of this: its session delivers what it must know. Other software that runs with a
-node's certificate gets the access that Kubernetes gives kubelets: Secrets, ConfigMaps, volume claims and service
+Steersman's own agent needs none of this: its session delivers the objects that it needs. Other software that runs with
+a node's certificate gets the access that Kubernetes gives kubelets: Secrets, ConfigMaps, volume claims and service
 accounts only when a pod bound to the node names them, tokens only for such accounts, its own Node, Lease and CSINode,
 the pods bound to it, and for the rest the fixed rules of `system:node`. Admission (`control.admission.noderestriction`)
-then looks at what it writes.
+then checks its writes.
 
-Mechanism. What a node's pods name is looked up when it is asked: the store's index knows the pods of a node, and their
+The objects that a node's pods refer to are looked up on demand: the store's index knows the pods of a node, and their
 references are decoded once per revision of a pod. A cluster whose agents never ask pays nothing.
 
 Source: KEP-279 (limit node access), plugin/pkg/auth/authorizer/node.
@@ -29,7 +29,7 @@ PODS, NODES = "/core/pods/", "/core/nodes/"
 CLAIMS, VOLUMES = "/core/persistentvolumeclaims/", "/core/persistentvolumes/"
 IMAGES: Final = "/v2/"
 LEASE_NAMESPACE: Final = "kube-node-lease"
-MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that an agent made to show a static one
+MIRROR: Final = "kubernetes.io/config.mirror"  # the annotation of a static pod's mirror pod
 READ: Final = ("get", "list", "watch")
 OWN_OBJECT_VERBS: Final = ("get", "create", "update", "patch", "delete")
 # pods whose references are cached; above this the cache is cleared and they are decoded again on demand
@@ -43,12 +43,12 @@ class NodeAuthorizer:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._seen: dict[str, tuple[int, frozenset[Reference]]] = {}  # by a pod's key: revision, references
+        self._reference_cache: dict[str, tuple[int, frozenset[Reference]]] = {}  # by a pod's key: revision, references
 
     def refusal(self, node: str, access: Access) -> str | None:
-        """None if allowed, otherwise the reason, which may be ""."""
+        """Return None if allowed, otherwise the reason, which may be ""."""
         if access.path.startswith(IMAGES) and access.verb == "get":
-            return None  # a node pulls what its pods name from the cluster's registry
+            return None  # a node pulls its pods' images from the cluster's registry
         if not access.path:
             match access.resource, access.group:
                 case "secrets" | "configmaps", "":
@@ -121,10 +121,10 @@ class NodeAuthorizer:
                     return self._related(node, access)
                 return "can only list/watch pods with spec.nodeName field selector"
             case ("", "create" | "delete") | ("status", "update" | "patch") | ("eviction", "create"):
-                return None  # admission sees whether the pod is this node's
+                return None  # admission checks that the pod is on this node
         return ""
 
-    # --- what belongs to a node ---
+    # --- objects related to a node ---
 
     def _related(self, node: str, access: Access) -> str | None:
         if not access.name:
@@ -141,9 +141,9 @@ class NodeAuthorizer:
                 return any(access.name == self._volume(namespace, claim) for namespace, claim in self._claims(node))
             case "volumeattachments":
                 return False  # nothing attaches volumes yet
-        wanted = (access.resource, access.name)
-        folder = f"{PODS}{access.namespace}/"
-        if any(wanted in self._references(key) for key in self._pods_of(node) if key.startswith(folder)):
+        reference = (access.resource, access.name)
+        prefix = f"{PODS}{access.namespace}/"
+        if any(reference in self._references(key) for key in self._pods_of(node) if key.startswith(prefix)):
             return True
         return access.resource == "secrets" and self._is_volume_secret(node, access.namespace, access.name)
 
@@ -154,14 +154,14 @@ class NodeAuthorizer:
     def _references(self, key: str) -> frozenset[Reference]:
         kv = self._store.peek(key)
         if kv is None:
-            self._seen.pop(key, None)
+            self._reference_cache.pop(key, None)
             return frozenset()
-        seen = self._seen.get(key)
-        if seen is None or seen[0] != kv.mod_revision:
-            if len(self._seen) >= POD_CACHE_SIZE:
-                self._seen.clear()
-            seen = self._seen[key] = kv.mod_revision, frozenset(references(msgspec.json.decode(kv.value)))
-        return seen[1]
+        cached = self._reference_cache.get(key)
+        if cached is None or cached[0] != kv.mod_revision:
+            if len(self._reference_cache) >= POD_CACHE_SIZE:
+                self._reference_cache.clear()
+            cached = self._reference_cache[key] = kv.mod_revision, frozenset(references(msgspec.json.decode(kv.value)))
+        return cached[1]
 
     def _claims(self, node: str) -> Iterator[tuple[str, str]]:
         for key in self._pods_of(node):
@@ -176,21 +176,22 @@ class NodeAuthorizer:
 
     def _is_volume_secret(self, node: str, namespace: str, name: str) -> bool:
         """Whether a volume that a pod of the node claims needs the secret to be mounted."""
-        for home, claim in self._claims(node):
-            volume = self._volume(home, claim)
+        for claim_namespace, claim in self._claims(node):
+            volume = self._volume(claim_namespace, claim)
             kv = self._store.peek(f"{VOLUMES}{volume}") if volume else None
             if kv is None:
                 continue
             spec = msgspec.json.decode(kv.value).get("spec", {})
-            for found in _secret_refs(spec):
-                if found.get("name") == name and found.get("namespace", home) == namespace:
+            for secret_ref in _secret_refs(spec):
+                if secret_ref.get("name") == name and secret_ref.get("namespace", claim_namespace) == namespace:
                     return True
         return False
 
 
 def references(pod: Mapping[str, Any]) -> Iterator[Reference]:
-    """The objects in its own namespace that a pod names. A mirror pod may name none: an agent would make one up to
-    read them.
+    """Yield the objects in its own namespace that a pod refers to.
+
+    A mirror pod yields nothing. Otherwise an agent could create a mirror pod to gain access to any object.
     """
     metadata, spec = pod.get("metadata", {}), pod.get("spec", {})
     if MIRROR in metadata.get("annotations", {}):
@@ -201,12 +202,12 @@ def references(pod: Mapping[str, Any]) -> Iterator[Reference]:
         yield "secrets", secret.get("name", "")
     for kind in ("initContainers", "containers", "ephemeralContainers"):
         for container in spec.get(kind, ()):
-            yield from _of_environment(container)
+            yield from _environment_references(container)
     for volume in spec.get("volumes", ()):
-        yield from _of_volume(volume, metadata.get("name", ""))
+        yield from _volume_references(volume, metadata.get("name", ""))
 
 
-def _of_environment(container: Mapping[str, Any]) -> Iterator[Reference]:
+def _environment_references(container: Mapping[str, Any]) -> Iterator[Reference]:
     for source in container.get("envFrom", ()):
         if "secretRef" in source:
             yield "secrets", source["secretRef"].get("name", "")
@@ -220,7 +221,7 @@ def _of_environment(container: Mapping[str, Any]) -> Iterator[Reference]:
             yield "configmaps", value["configMapKeyRef"].get("name", "")
 
 
-def _of_volume(volume: Mapping[str, Any], pod: str) -> Iterator[Reference]:
+def _volume_references(volume: Mapping[str, Any], pod: str) -> Iterator[Reference]:
     if "secret" in volume:
         yield "secrets", volume["secret"].get("secretName", "")
     if "configMap" in volume:
@@ -234,25 +235,23 @@ def _of_volume(volume: Mapping[str, Any], pod: str) -> Iterator[Reference]:
             yield "secrets", source["secret"].get("name", "")
         if "configMap" in source:
             yield "configmaps", source["configMap"].get("name", "")
-    for found in _secret_refs({key: value for key, value in volume.items() if key not in ("secret", "projected")}):
-        yield "secrets", found.get("name", "")
+    for secret_ref in _secret_refs({key: value for key, value in volume.items() if key not in ("secret", "projected")}):
+        yield "secrets", secret_ref.get("name", "")
 
 
 def _secret_refs(source: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    """The secrets that a volume's driver is given, whichever driver it is: every `…SecretRef`, and azureFile's by
-    name.
-    """
+    """Yield the Secrets passed to a volume's driver: every `…SecretRef`, and azureFile's `secretName`."""
     for driver in source.values():
         if not isinstance(driver, dict):
             continue
         if name := driver.get("secretName"):
-            yield {"name": name, **({"namespace": home} if (home := driver.get("secretNamespace")) else {})}
+            yield {"name": name, **({"namespace": namespace} if (namespace := driver.get("secretNamespace")) else {})}
         for key, value in driver.items():
             if key.lower().endswith("secretref") and isinstance(value, dict):
                 yield value
 
 
-# --- what is the node's own by its name ---
+# --- objects named after the node ---
 
 
 def _lease(node: str, access: Access) -> str | None:
@@ -278,7 +277,7 @@ def _csi_node(node: str, access: Access) -> str | None:
 def _node(node: str, access: Access) -> str | None:
     match access.subresource, access.verb:
         case ("", "create" | "update" | "patch") | ("status", "update" | "patch"):
-            return None  # admission sees which node it is
+            return None  # admission checks that it is the agent's own Node
         case "", "get" | "list" | "watch":
             if access.name == node:
                 return None

@@ -25,7 +25,7 @@ Line = tuple[str, ...]
 
 
 def rules(*lines: Line) -> tuple[Rule, ...]:
-    """Rules about resources."""
+    """Build resource rules from the compact notation."""
     return tuple(
         Rule(
             verbs=tuple(verbs.split()),
@@ -38,5 +38,5 @@ def rules(*lines: Line) -> tuple[Rule, ...]:
 
 
 def paths(*urls: str) -> tuple[Rule, ...]:
-    """A rule that lets paths be read."""
+    """Build a rule that allows `get` on non-resource URLs."""
     return (Rule(verbs=("get",), non_resource_urls=urls),)

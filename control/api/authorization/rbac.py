@@ -1,18 +1,15 @@
-"""RBAC: from the stored roles and bindings to the rules of one caller.
+"""RBAC: resolves the stored roles and bindings into a caller's rules.
 
-Mechanism. `Roles` follows the role kinds in its member's own store by pull: each query first applies the events that
-the store's watch has gathered meanwhile (`Watch.drain`), so nothing runs in between and nothing waits. Bindings are
-indexed by subject, a service account under its user name. For each caller (user and groups) the rules are gathered
-once, and each decision about an access is remembered; any change of a role or binding raises `generation` and forgets
-all of that.
+`Roles` has no background task and never waits. Each query first applies the events that its watch on the local store
+has collected (`Watch.drain`). Bindings are indexed by subject, and a service account by its user name. Each caller's
+rules and decisions are cached. Any change to a role or binding increments `generation` and clears the cache.
 
-Promise (freshness): a decision sees every role and binding that this member had applied when it was asked. So a client
-that wrote a role through this member and got the response finds it in force here; other members follow as they apply
-the log.
+A decision sees every role and binding that this member had applied at the time. So a role written through this member
+is in force here as soon as the client has the response. Other members follow as they apply the log.
 
-Failure: a binding to a role that does not exist grants nothing and is named in the refusal, as Kubernetes does. When the
-watch fell behind the retained history, the current state is read again. What cannot be decrypted raises `StoreError`:
-nobody is let in on a guess.
+A binding to a missing role grants nothing, and the refusal names the role, as in Kubernetes. If the watch falls behind
+the retained history, the current state is reloaded. An object that cannot be decrypted raises `StoreError`, so
+authorization fails closed.
 """
 
 from __future__ import annotations
@@ -29,17 +26,17 @@ from control.identity import ACCOUNT_PREFIX, Caller
 from control.registry.kinds.rbac import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, GROUP, ROLE_BINDINGS, ROLES
 from control.store.interface import Event, Store, Watch
 
-PREFIX: Final = f"/{GROUP}/"  # of the store's keys of all four kinds
+PREFIX: Final = f"/{GROUP}/"  # the store prefix of all four RBAC kinds
 # callers in the cache; above this it is cleared, and each caller's rules are collected again
 CALLER_CACHE_SIZE: Final = 10_000
 DECISION_CACHE_SIZE: Final = 5_000  # cached decisions per caller, cleared likewise
 
 Subject = tuple[str, str]  # "User" or "Group", and the name
-RequestInfo = tuple[str, str]  # namespace ("" for the cluster's) and name
+NamespacedName = tuple[str, str]  # namespace ("" for the cluster's) and name
 
 
 class _Document(msgspec.Struct, frozen=True, gc=False, rename="camel"):
-    """What authorization reads of a role or a binding."""
+    """The fields of a role or a binding that authorization reads."""
 
 
 class _Role(_Document, frozen=True):
@@ -84,7 +81,7 @@ class Rules:
 
 @dataclass(slots=True)
 class _Rights:
-    """One caller's rights: rules by namespace ("" everywhere), what could not be resolved, and decisions already made."""
+    """One caller's rules and resolution errors by namespace ("" is cluster-wide), and its cached decisions."""
 
     rules: dict[str, list[Rule]] = field(default_factory=dict)
     problems: dict[str, list[str]] = field(default_factory=dict)
@@ -106,54 +103,56 @@ class Roles:
     def __init__(self, store: Store) -> None:
         self._store = store
         self._watch: Watch | None = None
-        self._roles: dict[RequestInfo, tuple[Rule, ...]] = {}
-        self._bindings: dict[RequestInfo, _Binding] = {}
-        self._bound: dict[Subject, dict[RequestInfo, None]] = {}
+        self._roles: dict[NamespacedName, tuple[Rule, ...]] = {}
+        self._bindings: dict[NamespacedName, _Binding] = {}
+        self._bindings_by_subject: dict[Subject, dict[NamespacedName, None]] = {}
         self._rights: dict[tuple[str, frozenset[str]], _Rights] = {}
         self.generation = 0
 
     # --- decisions ---
 
     def refusal(self, caller: Caller, access: Access) -> str | None:
-        """None, or why no rule allows it: usually just ""."""
-        rights = self._of(caller)
+        """Return None if a rule allows the access, or else the reason for refusing, which is usually empty."""
+        rights = self._rights_of(caller)
         try:
             return rights.decisions[access]
         except KeyError:
             pass
         allowed = any(allows(rule, access) for rule in rights.within(access.namespace))
         problem = "" if allowed else rights.problem(access.namespace)
-        answer = None if allowed else f"RBAC: {problem}" if problem else ""
+        decision = None if allowed else f"RBAC: {problem}" if problem else ""
         if len(rights.decisions) >= DECISION_CACHE_SIZE:
             rights.decisions.clear()
-        rights.decisions[access] = answer
-        return answer
+        rights.decisions[access] = decision
+        return decision
 
     def rules_of(self, caller: Caller, namespace: str) -> tuple[list[Rule], str]:
-        """A caller's rules in a namespace ("": those for the whole cluster), and what could not be resolved."""
-        rights = self._of(caller)
+        """Return a caller's rules in a namespace ("" is cluster-wide), and any resolution errors."""
+        rights = self._rights_of(caller)
         return list(rights.within(namespace)), rights.problem(namespace)
 
     def rules_of_role(self, kind: str, name: str, namespace: str) -> tuple[Rule, ...] | None:
-        """The rules of the role that a binding in `namespace` names; None: there is no such role."""
+        """Return the rules of the role that a binding in `namespace` names, or None if there is no such role."""
         self._refresh()
         return self._roles.get((namespace if kind == ROLES.kind else "", name))
 
-    def _of(self, caller: Caller) -> _Rights:
+    def _rights_of(self, caller: Caller) -> _Rights:
         self._refresh()
         key = (caller.user, caller.groups)
-        found = self._rights.get(key)
-        if found is None:
+        rights = self._rights.get(key)
+        if rights is None:
             if len(self._rights) >= CALLER_CACHE_SIZE:
                 self._rights.clear()
-            found = self._rights[key] = self._gather(caller)
-        return found
+            rights = self._rights[key] = self._gather(caller)
+        return rights
 
     def _gather(self, caller: Caller) -> _Rights:
         rights = _Rights()
         subjects: list[Subject] = [("User", caller.user), *(("Group", group) for group in sorted(caller.groups))]
-        places = dict.fromkeys(place for subject in subjects for place in self._bound.get(subject, ()))
-        for namespace, name in places:
+        binding_ids = dict.fromkeys(
+            binding_id for subject in subjects for binding_id in self._bindings_by_subject.get(subject, ())
+        )
+        for namespace, name in binding_ids:
             role = self._bindings[namespace, name].role_ref
             rules = self._roles.get((namespace if role.kind == ROLES.kind else "", role.name))
             if rules is None:
@@ -163,7 +162,7 @@ class Roles:
                 rights.rules.setdefault(namespace, []).extend(rules)
         return rights
 
-    # --- following ---
+    # --- following the store ---
 
     def _refresh(self) -> None:
         watch, self._watch = self._watch, None  # a failure below loses the drained events, so the next call starts over
@@ -172,52 +171,52 @@ class Roles:
             watch = self._reload()
         elif events:
             for event in events:
-                self._take(event)
-            self._changed()
+                self._apply_event(event)
+            self._invalidate()
         self._watch = watch
 
     def _reload(self) -> Watch:
         watch = self._store.watch(PREFIX, self._store.revision)
         self._roles.clear()
         self._bindings.clear()
-        self._bound.clear()
+        self._bindings_by_subject.clear()
         watch.drain()  # it goes live before the state is read, so that nothing in between is missed
         for kv in self._store.present(PREFIX).kvs:
             self._put(kv.key, kv.value)
-        self._changed()
+        self._invalidate()
         return watch
 
-    def _changed(self) -> None:
+    def _invalidate(self) -> None:
         self.generation += 1
         self._rights.clear()
 
-    def _take(self, event: Event) -> None:
+    def _apply_event(self, event: Event) -> None:
         self._put(event.key, None if event.deleted else event.value)
 
     def _put(self, key: str, value: bytes | None) -> None:
         if key.startswith((ROLES.prefix, CLUSTER_ROLES.prefix)):
-            place = _place(key, ROLES.prefix, CLUSTER_ROLES.prefix)
+            role_id = _namespaced_name(key, ROLES.prefix, CLUSTER_ROLES.prefix)
             if value is None:
-                self._roles.pop(place, None)
+                self._roles.pop(role_id, None)
             else:
-                self._roles[place] = _role.decode(value).rules or ()
+                self._roles[role_id] = _role.decode(value).rules or ()
         elif key.startswith((ROLE_BINDINGS.prefix, CLUSTER_ROLE_BINDINGS.prefix)):
-            self._bind(_place(key, ROLE_BINDINGS.prefix, CLUSTER_ROLE_BINDINGS.prefix), value)
+            self._bind(_namespaced_name(key, ROLE_BINDINGS.prefix, CLUSTER_ROLE_BINDINGS.prefix), value)
 
-    def _bind(self, place: RequestInfo, value: bytes | None) -> None:
-        old = self._bindings.pop(place, None)
-        for subject in _subjects(old, place[0]):
-            bound = self._bound[subject]
-            bound.pop(place, None)
-            if not bound:
-                del self._bound[subject]
+    def _bind(self, binding_id: NamespacedName, value: bytes | None) -> None:
+        old = self._bindings.pop(binding_id, None)
+        for subject in _subjects(old, binding_id[0]):
+            binding_ids = self._bindings_by_subject[subject]
+            binding_ids.pop(binding_id, None)
+            if not binding_ids:
+                del self._bindings_by_subject[subject]
         if value is not None:
-            binding = self._bindings[place] = _binding.decode(value)
-            for subject in _subjects(binding, place[0]):
-                self._bound.setdefault(subject, {})[place] = None
+            binding = self._bindings[binding_id] = _binding.decode(value)
+            for subject in _subjects(binding, binding_id[0]):
+                self._bindings_by_subject.setdefault(subject, {})[binding_id] = None
 
 
-def _place(key: str, namespaced: str, clusterwide: str) -> RequestInfo:
+def _namespaced_name(key: str, namespaced: str, clusterwide: str) -> NamespacedName:
     if key.startswith(clusterwide):
         return "", key[len(clusterwide) :]
     namespace, _, name = key[len(namespaced) :].partition("/")
@@ -225,12 +224,12 @@ def _place(key: str, namespaced: str, clusterwide: str) -> RequestInfo:
 
 
 def _subjects(binding: _Binding | None, namespace: str) -> set[Subject]:
-    found: set[Subject] = set()
+    subjects: set[Subject] = set()
     for subject in (binding.subjects if binding is not None else None) or ():
         if subject.kind == "ServiceAccount":
-            home = subject.namespace or namespace
-            if home:
-                found.add(("User", f"{ACCOUNT_PREFIX}{home}:{subject.name}"))
+            account_namespace = subject.namespace or namespace
+            if account_namespace:
+                subjects.add(("User", f"{ACCOUNT_PREFIX}{account_namespace}:{subject.name}"))
         else:
-            found.add((subject.kind, subject.name))
-    return found
+            subjects.add((subject.kind, subject.name))
+    return subjects

@@ -1,6 +1,6 @@
 """SubjectAccessReview and related kinds, answered by the same authorizer as every request."""
 
-# ruff: noqa: ARG002 - methods take what the protocol gives them
+# ruff: noqa: ARG002 - the protocol defines the signatures
 
 from __future__ import annotations
 
@@ -35,27 +35,27 @@ class AccessReviews(Virtual):
         self._local = local
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """The review with its status. Raises ApiError: the review is invalid."""
+        """Return the review with its status. Raises ApiError if the review is invalid."""
         spec = document.get("spec") or {}
         self._check(document["kind"], spec, namespace)
         subject = caller if self._own else subject_of(spec)
-        why = self._authorizer.refusal(subject, access_of(spec))
-        document["status"] = {"allowed": why is None}
-        if why:
-            document["status"]["reason"] = why
+        reason = self._authorizer.refusal(subject, access_of(spec))
+        document["status"] = {"allowed": reason is None}
+        if reason:
+            document["status"]["reason"] = reason
         return document
 
     def _check(self, kind: str, spec: Document, namespace: str) -> None:
         errors = ErrorList()
-        about, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
-        if about is not None and path is not None:
+        attributes, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+        if attributes is not None and path is not None:
             errors.invalid(
                 "spec.nonResourceAttributes", path, "cannot be specified in combination with resourceAttributes"
             )
-        elif about is None and (path is None or self._local):
+        elif attributes is None and (path is None or self._local):
             errors.invalid(
                 "spec.resourceAttributes",
-                about,
+                attributes,
                 "exactly one of nonResourceAttributes or resourceAttributes must be specified",
             )
         elif self._local and path is not None:
@@ -63,15 +63,15 @@ class AccessReviews(Virtual):
         if not self._own and not spec.get("user") and not spec.get("groups"):
             errors.invalid("spec.user", spec.get("user", ""), "at least one of user or group must be specified")
         errors.refuse(kind, "", AUTHORIZATION)
-        if self._local and about is not None and about.get("namespace", "") != namespace:
+        if self._local and attributes is not None and attributes.get("namespace", "") != namespace:
             raise bad_request(
                 f"must match metadata.namespace: spec.resourceAttributes.namespace is "
-                f"{about.get('namespace', '')!r}, not {namespace!r}"
+                f"{attributes.get('namespace', '')!r}, not {namespace!r}"
             )
 
 
 def register(virtuals: dict[str, Virtual], authorizer: Authorizer) -> None:
-    """Let these reviews be answered by an authorizer; `virtuals`: `ApiContext.virtuals`."""
+    """Register the review handlers in `ApiContext.virtuals`."""
     for resource, review in (
         (reviews.SUBJECT_ACCESS_REVIEWS, AccessReviews(authorizer)),
         (reviews.LOCAL_SUBJECT_ACCESS_REVIEWS, AccessReviews(authorizer, local=True)),
@@ -89,11 +89,11 @@ class RulesReviews(Virtual):
         self._authorizer = authorizer
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """The review with the caller's rules."""
-        wanted = (document.get("spec") or {}).get("namespace", "")
-        if not wanted:
+        """Return the review with the caller's rules."""
+        review_namespace = (document.get("spec") or {}).get("namespace", "")
+        if not review_namespace:
             raise bad_request("no namespace on request")
-        rules = self._authorizer.rules_of(caller, wanted)
+        rules = self._authorizer.rules_of(caller, review_namespace)
         document["status"] = {
             "resourceRules": [_resource_rule(rule) for rule in rules.resources],
             "nonResourceRules": [
@@ -107,33 +107,33 @@ class RulesReviews(Virtual):
 
 
 def access_of(spec: Mapping[str, Any]) -> Access:
-    """What a review asks about."""
-    about = spec.get("resourceAttributes")
-    if about is None:
+    """Return the access that a review asks about."""
+    attributes = spec.get("resourceAttributes")
+    if attributes is None:
         path = spec.get("nonResourceAttributes") or {}
         return Access(path.get("verb", ""), path=path.get("path", ""))
     return Access(
-        about.get("verb", ""),
-        about.get("group", ""),
-        about.get("resource", ""),
-        about.get("namespace", ""),
-        about.get("name", ""),
-        about.get("subresource", ""),
+        attributes.get("verb", ""),
+        attributes.get("group", ""),
+        attributes.get("resource", ""),
+        attributes.get("namespace", ""),
+        attributes.get("name", ""),
+        attributes.get("subresource", ""),
     )
 
 
 def subject_of(spec: Mapping[str, Any]) -> Caller:
-    """Whom a review asks about: exactly the groups that it names, none are implied."""
+    """Return the subject of a review. It has only the groups that the review lists."""
     extra = {name.lower(): tuple(values) for name, values in (spec.get("extra") or {}).items()}
     return Caller(spec.get("user", ""), frozenset(spec.get("groups") or ()), uid=spec.get("uid", ""), extra=extra)
 
 
 def _resource_rule(rule: Rule) -> dict[str, Any]:
-    described: dict[str, Any] = {
+    document: dict[str, Any] = {
         "verbs": list(rule.verbs),
         "apiGroups": list(rule.api_groups),
         "resources": list(rule.resources),
     }
     if rule.resource_names:
-        described["resourceNames"] = list(rule.resource_names)
-    return described
+        document["resourceNames"] = list(rule.resource_names)
+    return document

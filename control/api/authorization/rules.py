@@ -4,9 +4,9 @@ A rule is about resources (`api_groups`, `resources`, perhaps `resource_names`) 
 `*` stands for everything; `*/scale` for a subresource of every resource; a path may end with `*`. Rules only ever
 allow.
 
-Covering is what escalation checks ask: are all rights of one list held by another? The rights are taken apart into
-single ones (a group, a resource, a verb, a name), each of which must be covered by one rule of the holder. So `get` by
-one rule and `list` by another cover `get, list`, but nothing made of several narrower rules covers a `*`.
+Escalation checks ask whether one list of rules covers another. The requested rules are split into single permissions
+(one group, resource, verb and name), and one rule of the holder must cover each. So `get` by one rule and `list` by
+another cover `get, list`, but nothing made of several narrower rules covers a `*`.
 
 Source: Kubernetes' RBAC reference and component-helpers/auth/rbac/validation.
 """
@@ -51,7 +51,7 @@ EVERYTHING: Final = (
 
 
 def quoted(values: Iterable[str]) -> str:
-    """A list of names as Kubernetes' messages show it: `["get" "list"]`."""
+    """Format a list of names as Kubernetes' messages show it: `["get" "list"]`."""
     return "[" + " ".join(f'"{value}"' for value in values) + "]"
 
 
@@ -73,26 +73,33 @@ def allows(rule: Rule, access: Access) -> bool:
     )
 
 
-def missing(held: Sequence[Rule], wanted: Iterable[Rule]) -> list[Rule]:
-    """The single rights among `wanted` that no rule of `held` covers."""
-    return [single for rule in wanted for single in _apart(rule) if not any(_covers(one, single) for one in held)]
+def missing(owner_rules: Sequence[Rule], requested: Iterable[Rule]) -> list[Rule]:
+    """Return the single permissions in `requested` that none of `owner_rules` covers."""
+    return [
+        permission
+        for rule in requested
+        for permission in _single_permissions(rule)
+        if not any(_covers(owner_rule, permission) for owner_rule in owner_rules)
+    ]
 
 
 def rights_in(rule: Rule) -> int:
-    """How many single rights a rule grants."""
+    """Count the single permissions that a rule grants."""
     targets = len(rule.api_groups) * len(rule.resources) * max(len(rule.resource_names), 1)
     return len(rule.verbs) * (targets + len(rule.non_resource_urls))
 
 
 def compact(rules: Iterable[Rule]) -> list[Rule]:
-    """The same single rights with the verbs of each thing put together, in a stable order."""
+    """Merge rules that differ only in their verbs, and sort the result."""
     verbs: dict[Rule, dict[str, None]] = {}
     for rule in rules:
         verbs.setdefault(msgspec.structs.replace(rule, verbs=()), {}).update(dict.fromkeys(rule.verbs))
-    return sorted((msgspec.structs.replace(rule, verbs=tuple(sorted(found))) for rule, found in verbs.items()), key=str)
+    return sorted(
+        (msgspec.structs.replace(rule, verbs=tuple(sorted(merged))) for rule, merged in verbs.items()), key=str
+    )
 
 
-def _apart(rule: Rule) -> Iterator[Rule]:
+def _single_permissions(rule: Rule) -> Iterator[Rule]:
     for url, verb in product(rule.non_resource_urls, rule.verbs):
         yield Rule(verbs=(verb,), non_resource_urls=(url,))
     names: list[tuple[str, ...]] = [(name,) for name in rule.resource_names] or [()]
@@ -100,20 +107,22 @@ def _apart(rule: Rule) -> Iterator[Rule]:
         yield Rule(verbs=(verb,), api_groups=(group,), resources=(resource,), resource_names=name)
 
 
-def _covers(held: Rule, single: Rule) -> bool:
-    """Whether a rule covers a single right."""
-    if ALL not in held.verbs and single.verbs[0] not in held.verbs:
+def _covers(rule: Rule, permission: Rule) -> bool:
+    """Return whether a rule covers a single permission."""
+    if ALL not in rule.verbs and permission.verbs[0] not in rule.verbs:
         return False
-    if single.non_resource_urls:
-        return any(_url_covers(url, single.non_resource_urls[0]) for url in held.non_resource_urls)
-    if ALL not in held.api_groups and single.api_groups[0] not in held.api_groups:
+    if permission.non_resource_urls:
+        return any(_url_covers(url, permission.non_resource_urls[0]) for url in rule.non_resource_urls)
+    if ALL not in rule.api_groups and permission.api_groups[0] not in rule.api_groups:
         return False
-    if held.resource_names and (not single.resource_names or single.resource_names[0] not in held.resource_names):
+    if rule.resource_names and (
+        not permission.resource_names or permission.resource_names[0] not in rule.resource_names
+    ):
         return False
-    resource = single.resources[0]
-    _, subresource, name = resource.partition("/")
-    return ALL in held.resources or resource in held.resources or bool(subresource and f"*/{name}" in held.resources)
+    resource = permission.resources[0]
+    _, slash, subresource = resource.partition("/")
+    return ALL in rule.resources or resource in rule.resources or bool(slash and f"*/{subresource}" in rule.resources)
 
 
-def _url_covers(held: str, wanted: str) -> bool:
-    return held in (ALL, wanted) or (held.endswith(ALL) and wanted.startswith(held.rstrip(ALL)))
+def _url_covers(pattern: str, url: str) -> bool:
+    return pattern in (ALL, url) or (pattern.endswith(ALL) and url.startswith(pattern.rstrip(ALL)))

@@ -24,7 +24,7 @@ def refusal(
     old: Mapping[str, Any] | None,
     subresource: str,
 ) -> ApiError | None:
-    """Why a write of a certificate request is not the caller's to make; None: it is."""
+    """Return an error if the caller may not approve or sign this certificate request, otherwise None."""
     if resource is not CERTIFICATE_SIGNING_REQUESTS or old is None:
         return None
     if subresource == "approval":
@@ -37,8 +37,8 @@ def refusal(
     for name in (signer, f"{signer.partition('/')[0]}/*"):
         if authorizer.refusal(caller, Access(verb, GROUP, "signers", "", name)) is None:
             return None
-    why = f'user not permitted to {verb} requests with signerName "{signer}"'
-    return forbidden(resource.plural, old["metadata"]["name"], why, group=GROUP)
+    reason = f'user not permitted to {verb} requests with signerName "{signer}"'
+    return forbidden(resource.plural, old["metadata"]["name"], reason, group=GROUP)
 
 
 def _certificate(document: Mapping[str, Any]) -> Any:
