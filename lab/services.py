@@ -26,7 +26,6 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from control.events import EventRecorder, reference
 from control.ingress import proxyservice
 from lab import cluster, hostnetwork, network
 from lab.balancer import ClientConnection, close_dead, enter_network
@@ -34,6 +33,7 @@ from lab.topology import GRPC_PORT, LOCALHOST, Topology
 from net.services.datagrams import Datagrams
 from net.services.endpointslicecache import SERVICE_LABEL
 from net.services.rules import source_ranges, targets_of
+from steersman._reconciliation.events import EventRecorder, reference
 from steersman._shared import logs
 from steersman._shared.annotations import PUBLISH_ON_LOCALHOST
 from steersman.cache import Cache

@@ -19,12 +19,12 @@ from typing import Any, Final
 from control.controllers.framework.controller import Controller, ControllerContext
 from control.controllers.framework.informers import Informers
 from control.controllers.framework.runtime import ControllerRuntime
-from control.events import EventRecorder
 from control.scheduler.decide import Profile
 from control.scheduler.extender import Extender
 from control.scheduler.service import COMPONENT, Scheduler, VolumeCaches
 from control.views import Pod
 from steersman import AsyncClient, Cache
+from steersman._reconciliation.events import EventRecorder
 from steersman.clock import Clock, Entropy
 from steersman.types import Namespace, Node
 from steersman.types.policy import PodDisruptionBudget

@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from control.events import EventRecorder, reference
 from control.ingress import assembly, ingresses, proxyservice, reports, rules
 from control.ingress.acme import requests as certificate_requests
 from control.ingress.acme.issuer import Issuer
@@ -42,6 +41,7 @@ from control.sessions.shared import Mark
 from control.watchdog import WATCHDOG
 from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
+from steersman._reconciliation.events import EventRecorder, reference
 from steersman._shared import mesh
 from steersman._shared.cancellation import is_cancelled
 from steersman._shared.networkpolicies import ParsedNetworkPolicy

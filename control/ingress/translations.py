@@ -6,11 +6,11 @@ import logging
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from control.events import EventRecorder, reference
 from control.ingress import ingresses
 from control.ingress.ingresses import TranslatedIngress
 from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, StalledError
+from steersman._reconciliation.events import EventRecorder, reference
 from steersman.types.ingress import Ingress
 
 log = logging.getLogger(__name__)

@@ -18,7 +18,6 @@ from typing import Any
 from msgspec.structs import replace
 from prometheus_client import Counter, Gauge, Histogram
 
-from control.events import Recorder
 from control.scheduler.decide import Decision, FilterCache, Profile, RefusalCount, schedule
 from control.scheduler.explain import NO_NODES, explain
 from control.scheduler.extender import Extender, Opinions
@@ -34,6 +33,7 @@ from control.timeslice import TimeSlice
 from control.views import Pod
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
 from steersman import ApiError, AsyncClient, Cache
+from steersman._reconciliation.events import Recorder
 from steersman._shared.localvolumes import SELECTED_NODE
 from steersman.clock import Clock, rfc3339
 from steersman.types import Namespace, Node

@@ -14,11 +14,11 @@ from typing import Final
 
 from control.ca.certificates import BACKDATED
 from control.ca.node_keys import NodeKeys
-from control.events import Recorder
 from control.identity import Caller, holder_of
 from control.sessions.documents import NodeDocument
 from control.sessions.follower import key_prefix
 from control.store.interface import Store
+from steersman._reconciliation.events import Recorder
 from steersman._shared.clusteridentity import foreign_cluster
 from steersman.clock import parse_time
 from steersman.types import Namespace, ObjectMeta

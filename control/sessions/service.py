@@ -23,7 +23,6 @@ from control.ca.node_keys import NodeKeys
 from control.ca.tokens import JoinTokens
 from control.ca.users import UserRecords
 from control.duplex import Duplex
-from control.events import EventRecorder
 from control.identity import Caller
 from control.pacing import PacedDuplex
 from control.rpc import CallerResolver
@@ -45,6 +44,7 @@ from control.sessions.sessions import NOT_LEADING
 from control.sessions.settings import SessionSettings
 from control.sessions.streams import POLL_INTERVAL_S, Frame, Target, follower_of, target_of
 from control.store.interface import Store, StoreError
+from steersman._reconciliation.events import EventRecorder
 from steersman._shared import mesh
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy

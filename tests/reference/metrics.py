@@ -39,7 +39,7 @@ def blocks() -> Iterator[str]:
 
     state = [Metric(family.name, family.type, family.help) for kind in ALL_KINDS for family in kind.families]
     sections = {
-        "Member metrics": _defined_in("control"),
+        "Member metrics": [*_defined_in("control"), *_defined_in("sdk/steersman/_reconciliation")],
         "Agent metrics": [*_defined_in("node"), *_defined_in("net"), *_listed_in(claims.FAMILIES, CLAIM_LABELS)],
         "Container metrics (/metrics/cadvisor)": _listed_in(cadvisor.FAMILIES),
         "Resource metrics (/metrics/resource)": _listed_in(resource.FAMILIES),
@@ -64,7 +64,7 @@ def _listed_in(families: Mapping[str, tuple[str, str]], labels: tuple[str, ...] 
 def _defined_in(package: str) -> Iterator[Metric]:
     for path in (ROOT / package).rglob("*.py"):
         source = path.read_text()
-        name = ".".join(path.relative_to(ROOT).with_suffix("").parts)
+        name = ".".join(path.relative_to(ROOT).with_suffix("").parts).removeprefix("sdk.")
         if name != GENERIC_HISTOGRAM and ("prometheus_client" in source or GENERIC_HISTOGRAM in source):
             yield from find_metrics(ast.parse(source), {**vars(import_module(name)), "__file__": str(path)})
 

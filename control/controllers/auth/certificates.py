@@ -25,8 +25,8 @@ from msgspec import field
 
 from control.ca.certificates import CertificateError, RequestedSubject, requested_subject
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from control.identity import NODE_PREFIX, NODES
+from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from steersman.clock import parse_time, rfc3339
 from steersman.types import KubeObject
 from steersman.types import View as PartView

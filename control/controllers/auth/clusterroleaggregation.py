@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import NOTHING, Failure, Patch, Result
 from control.views import ClusterRole
+from steersman._reconciliation.intents import NOTHING, Failure, Patch, Result
 from steersman.selectors import from_label_selector
 
 NAME = "clusterrole-aggregation-controller"

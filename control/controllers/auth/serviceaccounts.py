@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import Create, Failure, Patch, Plan, Result
 from control.views import ServiceAccount
 from steersman import ApiError
+from steersman._reconciliation.intents import Create, Failure, Patch, Plan, Result
 from steersman.types import ConfigMap, Namespace
 
 NAME: Final = "service-account-controller"

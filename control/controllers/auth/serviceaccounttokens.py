@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import Delete, Failure, Patch, Plan, Result
 from control.views import ServiceAccount
 from steersman import ApiError
+from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result
 from steersman.types import Secret
 
 NAME: Final = "tokens-controller"

@@ -9,8 +9,8 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import Delete, Failure, Result
 from control.views import EventAge
+from steersman._reconciliation.intents import Delete, Failure, Result
 from steersman.clock import parse_time
 
 NAME = "event-expiry-controller"

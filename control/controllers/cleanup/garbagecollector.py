@@ -27,9 +27,9 @@ from typing import Any, NamedTuple
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.framework.informers import Informer
-from control.controllers.framework.intents import WARNING, Delete, Failure, Patch, Plan, RecordEvent, Result
-from control.events import reference
 from steersman import ApiError
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import WARNING, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.types import KubeObject, OwnerReference
 
 NAME = "generic-garbage-collector"

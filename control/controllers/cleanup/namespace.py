@@ -18,8 +18,8 @@ from typing import Any
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.framework.informers import Informer
-from control.controllers.framework.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from steersman import ApiError
+from steersman._reconciliation.intents import Delete, Failure, Patch, Plan, Result, UpdateStatus
 from steersman.types import KubeObject, Namespace
 from steersman.types.meta import Condition
 

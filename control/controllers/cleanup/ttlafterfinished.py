@@ -6,8 +6,8 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import NOTHING, Delete, Failure, Result
 from control.views import Job
+from steersman._reconciliation.intents import NOTHING, Delete, Failure, Result
 from steersman.clock import parse_time
 
 NAME = "ttl-after-finished-controller"

@@ -1,1 +1,1 @@
-"""What every controller is built from: the interface, informers, intents, the work queue and the loop that runs it."""
+"""The interface, informers and helpers of the built-in controllers, on top of `steersman._reconciliation`."""

@@ -32,8 +32,8 @@ from dataclasses import dataclass
 from typing import Any, ClassVar, Generic, Protocol, TypeVar
 
 from control.controllers.framework.informers import Informers
-from control.controllers.framework.intents import Failure, Result
 from steersman import AsyncClient, Cache
+from steersman._reconciliation.intents import Failure, Result
 from steersman.cache import Index
 from steersman.clock import Clock
 from steersman.types import KubeObject

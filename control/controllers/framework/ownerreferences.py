@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, TypeVar
 
-from control.controllers.framework.intents import Patch, Plan
+from steersman._reconciliation.intents import Patch, Plan
 from steersman.selectors import Selector
 from steersman.types import KubeObject, OwnerReference
 

@@ -20,12 +20,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
 from control.controllers.network.addresspool import AddressPool
 from control.controllers.network.endpointslice import service_of
 from control.controllers.network.loadbalancer import addresses
 from control.controllers.nodes.nodelifecycle import LEASE_S, REUNION_S, Heartbeats, heartbeat_period
-from control.events import reference
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
 from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import EndpointSlice, Node, Service
 

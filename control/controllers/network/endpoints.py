@@ -19,9 +19,9 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.framework.intents import NOTHING, Create, Delete, Failure, Patch, Result
 from control.controllers.network.endpointslice import SERVICE_LABEL, service_of
 from control.views import Endpoints
+from steersman._reconciliation.intents import NOTHING, Create, Delete, Failure, Patch, Result
 from steersman.types import EndpointSlice, Service
 
 NAME: Final = "endpoint-controller"

@@ -28,12 +28,12 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.framework.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network import topologyhints
-from control.events import reference
 from control.views import Pod
 from steersman import quantity
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman._shared.labels import ZONE_LABEL
 from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Node, Service

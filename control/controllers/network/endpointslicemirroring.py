@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import Create, Delete, Failure, Patch, Plan, Result
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network.endpoints import API
 from control.controllers.network.endpoints import MANAGED_BY as OURS
 from control.controllers.network.endpointslice import GENERATED_BASE_MAX, MANAGED_BY_LABEL, SERVICE_LABEL, service_of
 from control.views import Endpoints
+from steersman._reconciliation.intents import Create, Delete, Failure, Patch, Plan, Result
 from steersman.types import EndpointSlice, Service
 
 NAME: Final = "endpointslice-mirroring-controller"

@@ -22,10 +22,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from control.controllers.network.addresspool import AddressPool
-from control.events import reference
 from steersman import Cache
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._shared import nodebalancer
 from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.errors import ApiError

@@ -16,11 +16,11 @@ from typing import Any, Final, NamedTuple
 
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from control.controllers.network.announcer import EXCLUDED
 from control.controllers.network.endpointslice import service_of
 from control.controllers.network.loadbalancer import ALL, CLASS, Options, balanced, is_on_nodes
-from control.events import reference
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._shared.nodebalancer import (
     NO_NODE,
     OTHER_CONTROLLER,

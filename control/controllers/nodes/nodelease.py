@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import Create, Failure, Patch, Plan, Result
 from control.controllers.nodes.nodelifecycle import Options
+from steersman._reconciliation.intents import Create, Failure, Patch, Plan, Result
 from steersman.clock import parse_time, rfc3339_micro
 from steersman.types import Lease, Namespace, Node
 

@@ -28,14 +28,14 @@ from typing import Protocol
 import msgspec
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from control.controllers.nodes import tainteviction
 from control.controllers.nodes.nodezones import Zones
-from control.events import reference
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
 from control.scheduler.volumes import is_exclusive
 from control.views import NODE_NOT_READY, Pod
 from steersman import ApiError
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman._shared.annotations import fenced_by_lease
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Node

@@ -19,9 +19,9 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from control.controllers.framework.intents import NORMAL, Delete, Patch, Plan, RecordEvent
 from control.scheduler.taints import NO_EXECUTE, UNREACHABLE, eviction_time, tolerates
 from control.views import Pod
+from steersman._reconciliation.intents import NORMAL, Delete, Patch, Plan, RecordEvent
 from steersman._shared.annotations import fenced_by_lease
 from steersman.clock import rfc3339
 from steersman.types.core import ObjectReference, Taint

@@ -14,13 +14,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent, Result
 from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
-from control.events import reference
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import SHARED_MODES
 from control.views import Pod
 from steersman import ApiError
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent, Result
 from steersman._shared.csivolumes import attachment_name, name_on_node
 from steersman.types import Node
 from steersman.types.storage import (

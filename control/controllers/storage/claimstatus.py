@@ -5,9 +5,9 @@ from __future__ import annotations
 import datetime as dt
 from typing import Any, Final
 
-from control.controllers.framework.intents import NORMAL, WARNING, Plan, RecordEvent, UpdateStatus
-from control.events import reference
 from steersman import quantity
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Plan, RecordEvent, UpdateStatus
 from steersman._shared import localvolumes as local
 from steersman.clock import rfc3339
 from steersman.types import Node

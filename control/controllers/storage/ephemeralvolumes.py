@@ -12,10 +12,10 @@ from typing import Any, Final
 import msgspec
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import WARNING, Create, Failure, Plan, RecordEvent, Result
 from control.controllers.framework.ownerreferences import controller_reference
-from control.events import reference
 from control.views import Pod
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import WARNING, Create, Failure, Plan, RecordEvent, Result
 from steersman.types.storage import PersistentVolumeClaim
 
 NAME: Final = "ephemeral-volume-controller"

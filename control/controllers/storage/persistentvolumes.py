@@ -21,7 +21,16 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, enqueue_changed
-from control.controllers.framework.intents import (
+from control.controllers.storage.claimstatus import sync_status
+from control.controllers.storage.provisioning import claim_reference, directory_is_gone, is_copied, provision
+from control.controllers.storage.trash import Disposal, move_to_trash, namespace_uid_of
+from control.scheduler.nodeselector import selects
+from control.scheduler.pod import claims_of
+from control.scheduler.volumes import requested_size, size, unfit, waits
+from control.views import Pod
+from steersman import ApiError
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import (
     NORMAL,
     WARNING,
     Delete,
@@ -32,15 +41,6 @@ from control.controllers.framework.intents import (
     Result,
     UpdateStatus,
 )
-from control.controllers.storage.claimstatus import sync_status
-from control.controllers.storage.provisioning import claim_reference, directory_is_gone, is_copied, provision
-from control.controllers.storage.trash import Disposal, move_to_trash, namespace_uid_of
-from control.events import reference
-from control.scheduler.nodeselector import selects
-from control.scheduler.pod import claims_of
-from control.scheduler.volumes import requested_size, size, unfit, waits
-from control.views import Pod
-from steersman import ApiError
 from steersman._shared.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
 from steersman._shared.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TrashedVolume, period_of
 from steersman.clock import rfc3339

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from control.controllers.framework.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
-from control.events import reference
 from control.scheduler.volumes import NO_PROVISIONER, requested_size, size
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
 from steersman._shared.localvolumes import (
     COPY_OF,
     DEFAULT_PARENT,

@@ -11,7 +11,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
-from control.controllers.framework.intents import (
+from control.controllers.storage.provisioning import claim_reference
+from steersman import ApiError, AsyncClient
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import (
     NORMAL,
     WARNING,
     Create,
@@ -22,9 +25,6 @@ from control.controllers.framework.intents import (
     RecordEvent,
     Result,
 )
-from control.controllers.storage.provisioning import claim_reference
-from control.events import reference
-from steersman import ApiError, AsyncClient
 from steersman._shared import localvolumes as local
 from steersman._shared.trash import NAMESPACE_UID, RESTORED_FROM, RESTORING, TrashedVolume, restore_problem
 from steersman.clock import parse_time, rfc3339

@@ -16,8 +16,8 @@ from control.controllers.framework.controller import (
     NamespacedName,
     enqueue_changed,
 )
-from control.controllers.framework.intents import Failure, Patch, Plan, Result
 from control.views import VolumeAttributesClass
+from steersman._reconciliation.intents import Failure, Patch, Plan, Result
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 
 FINALIZER: Final = "kubernetes.io/vac-protection"

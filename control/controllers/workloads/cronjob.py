@@ -32,7 +32,10 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.dependents import Dependents
-from control.controllers.framework.intents import (
+from control.controllers.framework.ownerreferences import controller_reference
+from control.views import CronJob, Job
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import (
     NORMAL,
     WARNING,
     Create,
@@ -43,9 +46,6 @@ from control.controllers.framework.intents import (
     Result,
     UpdateStatus,
 )
-from control.controllers.framework.ownerreferences import controller_reference
-from control.events import reference
-from control.views import CronJob, Job
 from steersman.clock import parse_time, rfc3339
 from steersman.types.batch import CronJobStatus
 from steersman.types.core import ObjectReference

@@ -23,14 +23,14 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.dependents import Dependents, selector_of
-from control.controllers.framework.intents import NORMAL, WARNING, Failure, Plan, RecordEvent, Result, UpdateStatus
 from control.controllers.framework.ownerreferences import claim, controlled_by
 from control.controllers.workloads import revisions
 from control.controllers.workloads.daemonset_nodes import Place, daemon_pod, node_of, placement
 from control.controllers.workloads.pods import BURST, create_pod, delete_pod, is_available, template_of
 from control.controllers.workloads.rollout import scaled
-from control.events import reference
 from control.views import ControllerRevision, DaemonSet, Pod
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Plan, RecordEvent, Result, UpdateStatus
 from steersman.clock import parse_time
 from steersman.types import Node
 from steersman.types.apps import DaemonSetStatus, RollingUpdateDaemonSet

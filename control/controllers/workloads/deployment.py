@@ -35,7 +35,12 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.dependents import Dependents
-from control.controllers.framework.intents import (
+from control.controllers.framework.ownerreferences import claim, controller_reference
+from control.controllers.workloads import rollback, rollout
+from control.controllers.workloads.deployment_status import StatusDraft, write_status
+from control.views import Deployment, Pod, ReplicaSet
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import (
     NORMAL,
     WARNING,
     Create,
@@ -46,11 +51,6 @@ from control.controllers.framework.intents import (
     RecordEvent,
     Result,
 )
-from control.controllers.framework.ownerreferences import claim, controller_reference
-from control.controllers.workloads import rollback, rollout
-from control.controllers.workloads.deployment_status import StatusDraft, write_status
-from control.events import reference
-from control.views import Deployment, Pod, ReplicaSet
 from steersman.selectors import from_label_selector
 
 NAME = "deployment-controller"

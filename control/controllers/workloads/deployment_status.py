@@ -15,9 +15,9 @@ from typing import Any
 import msgspec
 
 from control.controllers.framework import conditions
-from control.controllers.framework.intents import Failure, Plan, UpdateStatus
 from control.controllers.workloads import rollout
 from control.views import Deployment, ReplicaSet
+from steersman._reconciliation.intents import Failure, Plan, UpdateStatus
 from steersman.clock import parse_time, rfc3339
 from steersman.types.apps import DeploymentStatus
 from steersman.types.meta import Condition

@@ -20,10 +20,10 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result
-from control.events import reference
 from control.views import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
 from steersman import ApiError, AsyncClient, Cache
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types.meta import OwnerReference

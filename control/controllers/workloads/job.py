@@ -33,17 +33,6 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.dependents import Dependents, selector_of
-from control.controllers.framework.intents import (
-    NORMAL,
-    NOTHING,
-    WARNING,
-    Failure,
-    Patch,
-    Plan,
-    RecordEvent,
-    Result,
-    UpdateStatus,
-)
 from control.controllers.framework.ownerreferences import claim, controlled_by, is_kind
 from control.controllers.workloads import job_indexes
 from control.controllers.workloads import job_policies as policies
@@ -63,8 +52,19 @@ from control.controllers.workloads.job_pods import (
     tracked,
 )
 from control.controllers.workloads.pods import BURST, creatable, create_pod, delete_pod
-from control.events import reference
 from control.views import Job, Pod
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import (
+    NORMAL,
+    NOTHING,
+    WARNING,
+    Failure,
+    Patch,
+    Plan,
+    RecordEvent,
+    Result,
+    UpdateStatus,
+)
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types.batch import JobStatus, UncountedTerminatedPods

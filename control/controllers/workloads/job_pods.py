@@ -13,11 +13,11 @@ from typing import Any
 
 import msgspec
 
-from control.controllers.framework.intents import Patch
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.workloads import job_policies as policies
 from control.controllers.workloads.pods import GENERATED_BASE_MAX, deletion_rank
 from control.views import Job, Pod
+from steersman._reconciliation.intents import Patch
 from steersman._shared.annotations import JOB_FAILED
 
 PREFIX = "batch.kubernetes.io/"

@@ -23,7 +23,10 @@ from control.autoscale.proposals import Measurement, Scale, source_of
 from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
 from control.controllers.framework import conditions
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import (
+from control.views import Pod
+from steersman import ApiError, quantity
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import (
     NORMAL,
     WARNING,
     Failure,
@@ -33,9 +36,6 @@ from control.controllers.framework.intents import (
     Result,
     UpdateStatus,
 )
-from control.events import reference
-from control.views import Pod
-from steersman import ApiError, quantity
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import Selector, from_label_selector, parse
 from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec

@@ -12,10 +12,10 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
-from control.controllers.framework.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent
 from control.controllers.framework.ownerreferences import controller_reference
-from control.events import reference
 from control.views import Pod
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent
 from steersman.clock import parse_time
 from steersman.types import KubeObject
 

@@ -29,7 +29,6 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.dependents import Dependents, controller_uid, selector_of
-from control.controllers.framework.intents import Failure, Plan, Result, UpdateStatus
 from control.controllers.framework.ownerreferences import claim, controlled_by
 from control.controllers.workloads.podcounts import PodCounts, PodState, count
 from control.controllers.workloads.pods import (
@@ -44,6 +43,7 @@ from control.controllers.workloads.pods import (
 )
 from control.views import Pod, ReplicaSet, ReplicationController
 from steersman import Cache
+from steersman._reconciliation.intents import Failure, Plan, Result, UpdateStatus
 from steersman.types.apps import ReplicaSetStatus
 
 NAME = "replicaset-controller"

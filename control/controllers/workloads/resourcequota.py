@@ -10,8 +10,8 @@ import datetime as dt
 from dataclasses import dataclass
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
-from control.controllers.framework.intents import NOTHING, Failure, Result, UpdateStatus
 from control.views import ResourceQuota
+from steersman._reconciliation.intents import NOTHING, Failure, Result, UpdateStatus
 
 NAME = "resourcequota-controller"
 

@@ -15,10 +15,10 @@ from typing import Any, Final
 import msgspec
 
 from control.controllers.framework.dependents import selector_of
-from control.controllers.framework.intents import Create, Delete, Patch, Plan
 from control.controllers.framework.ownerreferences import claim, controller_reference
 from control.controllers.workloads.rollout import NAME_MAX, template_hash
 from control.views import ControllerRevision, DaemonSet, StatefulSet
+from steersman._reconciliation.intents import Create, Delete, Patch, Plan
 from steersman._shared.names import LABEL_MAX
 from steersman.changes import LAST_APPLIED
 

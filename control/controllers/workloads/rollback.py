@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from control.controllers.framework import conditions
-from control.controllers.framework.intents import WARNING, Patch, Plan, RecordEvent
 from control.controllers.workloads import rollout
 from control.controllers.workloads.deployment_status import PROGRESSING, TIMED_OUT
-from control.events import reference
 from control.views import Deployment, ReplicaSet
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import WARNING, Patch, Plan, RecordEvent
 from steersman._shared.annotations import ROLLBACK, ROLLED_BACK
 
 MAX_FAILED_NAMES: Final = 10  # how many names of failed ReplicaSets are noted; the same as the number of revisions kept

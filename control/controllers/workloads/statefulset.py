@@ -27,7 +27,6 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.dependents import Dependents, selector_of
-from control.controllers.framework.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result, UpdateStatus
 from control.controllers.framework.ownerreferences import claim
 from control.controllers.workloads import revisions
 from control.controllers.workloads.pods import BURST, creatable, is_available, template_of
@@ -44,8 +43,9 @@ from control.controllers.workloads.statefulset_pods import (
     ordinals,
     stateful_pod,
 )
-from control.events import reference
 from control.views import ControllerRevision, Pod, StatefulSet
+from steersman._reconciliation.events import reference
+from steersman._reconciliation.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result, UpdateStatus
 from steersman.types.apps import RollingUpdateStatefulSet, StatefulSetStatus
 from steersman.types.storage import PersistentVolumeClaim
 

@@ -14,7 +14,6 @@ from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from control.events import EventRecorder, reference
 from control.ingress.acme import secrets
 from control.ingress.acme.ledger import Ledger, key_of
 from control.ingress.acme.orders import Challenge, HostsFailedError, OrderError, wait_for_proxies
@@ -25,6 +24,7 @@ from control.ingress.acme.storage import Storage
 from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import Rule
 from steersman import ApiError, AsyncClient
+from steersman._reconciliation.events import EventRecorder, reference
 from steersman.clock import Clock, rfc3339
 from steersman.types import Secret
 from steersman.types.proxy import Port

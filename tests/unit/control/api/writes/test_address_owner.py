@@ -5,9 +5,9 @@ from __future__ import annotations
 from unittest.mock import Mock
 
 from control.controllers.framework.controller import ControllerContext
-from control.controllers.framework.intents import Patch
 from control.controllers.network import loadbalancer
 from control.controllers.network.addresspool import parse_pool
+from steersman._reconciliation.intents import Patch
 from steersman.types import Service
 from tests.unit.control.api.conftest import ApiUnderTest
 

@@ -25,7 +25,7 @@ from control.controllers.auth.certificates import (
     problem_of,
     reconcile,
 )
-from control.controllers.framework.intents import Delete, Patch, UpdateStatus
+from steersman._reconciliation.intents import Delete, Patch, UpdateStatus
 from steersman.clock import ManualClock, rfc3339
 
 NODE = RequestedSubject(("system:node:n",), ("system:nodes",))

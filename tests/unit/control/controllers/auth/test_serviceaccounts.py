@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from control.controllers.auth import serviceaccounts, serviceaccounttokens
-from control.controllers.framework.intents import Create, Delete, Patch
+from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import Secret
 
 CA = "the CA"

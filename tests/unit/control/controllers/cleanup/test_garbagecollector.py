@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from control.controllers.cleanup.garbagecollector import Dependent, Key, Owner, View, reconcile
-from control.controllers.framework.intents import Delete, Patch, RecordEvent
+from steersman._reconciliation.intents import Delete, Patch, RecordEvent
 from steersman.types import OwnerReference, ReplicaSet
 
 KEY = Key("apps/v1/ReplicaSet", "default", "rs")

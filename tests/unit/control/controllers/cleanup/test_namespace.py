@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from control.controllers.cleanup.namespace import Content, View, reconcile
-from control.controllers.framework.intents import Delete, Failure, Patch, UpdateStatus
+from steersman._reconciliation.intents import Delete, Failure, Patch, UpdateStatus
 from steersman.types import ConfigMap, Namespace
 
 

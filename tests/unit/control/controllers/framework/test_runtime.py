@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from control.controllers.framework.controller import Controller
-from control.controllers.framework.intents import WARNING, Create, Delete, Failure, RecordEvent, Result
 from control.controllers.framework.runtime import ControllerRuntime
-from control.events import MemoryRecorder
 from steersman import ApiError, AsyncClient
+from steersman._reconciliation.events import MemoryRecorder
+from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, RecordEvent, Result
 from steersman.clock import ManualClock
 from steersman.types.core import ObjectReference
 from steersman.v1 import objects_pb2 as pb

@@ -2,9 +2,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.controllers.framework.intents import Patch
 from control.controllers.network.announcer import SILENT_S, View, choose, reconcile
 from control.controllers.nodes.nodelifecycle import heartbeat_period
+from steersman._reconciliation.intents import Patch
 from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import Service
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.controllers.framework.intents import Create, Delete, Patch
 from control.controllers.network.endpointslice import SLICE_MAX, View, reconcile
+from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import EndpointSlice, Service
 
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.intents import Create, Delete, Patch
 from control.controllers.network.endpoints import MANAGED_BY as OURS
 from control.controllers.network.endpointslicemirroring import LEADER_ANNOTATION, SKIP_LABEL, View, reconcile
 from control.views import Endpoints
+from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import EndpointSlice, Service
 
 PORTS = [{"name": "sql", "port": 5432, "protocol": "TCP"}]

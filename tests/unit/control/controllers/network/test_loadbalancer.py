@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.intents import Patch, RecordEvent
 from control.controllers.network.addresspool import parse_pool
 from control.controllers.network.loadbalancer import View, reconcile
+from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import Service
 

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.intents import Patch
 from control.controllers.network.loadbalancer import CLASS
 from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, View, reconcile, taken_ports
+from steersman._reconciliation.intents import Patch
 from steersman._shared.mergepatch import merge_patch
 from steersman._shared.nodebalancer import condition_of
 from steersman.types import Node, Service

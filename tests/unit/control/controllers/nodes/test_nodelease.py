@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.intents import Create, Patch
 from control.controllers.nodes.nodelease import RENEW_S, View, reconcile
+from steersman._reconciliation.intents import Create, Patch
 from steersman.clock import parse_time
 from steersman.types import Lease, Node
 

@@ -8,7 +8,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from control.controllers.framework.intents import Create, Patch, RecordEvent, UpdateStatus
 from control.controllers.storage.persistentvolumes import (
     CLAIM_FINALIZER,
     COMPLETED,
@@ -18,6 +17,7 @@ from control.controllers.storage.persistentvolumes import (
     reconcile,
     unfit,
 )
+from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
 from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass

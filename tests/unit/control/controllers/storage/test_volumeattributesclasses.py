@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.intents import Patch
 from control.controllers.storage.volumeattributesclasses import FINALIZER, View, reconcile
 from control.views import VolumeAttributesClass
+from steersman._reconciliation.intents import Patch
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 

@@ -6,9 +6,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.framework.intents import Create, Delete, RecordEvent, UpdateStatus
 from control.controllers.workloads.cronjob import MISSED_MAX, SCHEDULED, SLACK_S, View, job_document, reconcile
 from control.views import CronJob, Job
+from steersman._reconciliation.intents import Create, Delete, RecordEvent, UpdateStatus
 
 NOON = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
 MINUTES = int(NOON.timestamp()) // 60

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from control.controllers.framework.intents import Patch, RecordEvent
 from control.controllers.workloads.disruption import DisruptionController, View, reconcile
+from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types.policy import PodDisruptionBudget
 
 

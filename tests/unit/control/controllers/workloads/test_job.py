@@ -6,12 +6,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from control.controllers.framework.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from control.controllers.workloads import job_indexes
 from control.controllers.workloads import job_policies as policies
 from control.controllers.workloads.job import View, reconcile, waiting_for
 from control.controllers.workloads.job_pods import FAILURES, FINALIZER, INDEX, pod_document, surplus
 from control.views import Job, Pod
+from steersman._reconciliation.intents import Create, Delete, Failure, Patch, RecordEvent, UpdateStatus
 from steersman.clock import rfc3339
 
 BEGAN = "2026-01-01T11:00:00Z"

@@ -9,9 +9,9 @@ from typing import Any
 from control.autoscale.horizontal import History
 from control.autoscale.proposals import Measurement, Scale
 from control.autoscale.replicas import PodMetricsInfo, Sample
-from control.controllers.framework.intents import Patch, RecordEvent, UpdateStatus
 from control.controllers.workloads.podautoscaler import View, metrics_info, reconcile
 from control.views import Pod
+from steersman._reconciliation.intents import Patch, RecordEvent, UpdateStatus
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 
 NOW = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from steersman import ApiError
+from steersman.errors import ApiError
 from steersman.types import KubeObject
 from steersman.types.core import ObjectReference
 

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from control.controllers.framework.queue import BACKOFF_FIRST_S, BACKOFF_MAX_S, WorkQueue
+from steersman._reconciliation.queue import BACKOFF_FIRST_S, BACKOFF_MAX_S, WorkQueue
 from steersman.clock import ManualClock
 
 

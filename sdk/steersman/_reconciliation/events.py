@@ -18,7 +18,7 @@ from typing import Any, Protocol
 
 from prometheus_client import Counter
 
-from steersman import AsyncClient
+from steersman.client import AsyncClient
 from steersman.clock import Clock, nanoseconds, rfc3339
 from steersman.errors import ApiError
 from steersman.types import KubeObject

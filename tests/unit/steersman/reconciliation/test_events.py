@@ -4,8 +4,8 @@ from typing import Any
 
 import msgspec
 
-from control.events import BURST, REFILL_S, SIMILAR, EventRecorder
 from steersman import ApiError, AsyncClient
+from steersman._reconciliation.events import BURST, REFILL_S, SIMILAR, EventRecorder
 from steersman.clock import ManualClock
 from steersman.types.core import ObjectReference
 from steersman.v1 import objects_pb2 as pb
