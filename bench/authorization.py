@@ -65,7 +65,7 @@ def run() -> list[Figure]:
     fresh = _microseconds(lambda: authorizer.refusal(caller, access._replace(name=f"web-{next(names)}")), 2_000)
 
     def forgotten() -> None:
-        authorizer.roles._changed()  # noqa: SLF001 - what any change of a role does
+        authorizer.roles._invalidate()  # noqa: SLF001 - what any change of a role does
         authorizer.refusal(caller, access)
 
     gathered = _microseconds(forgotten, 200)

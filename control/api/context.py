@@ -30,22 +30,22 @@ if TYPE_CHECKING:
 PERMISSION_GRANTING_GROUPS: Final = frozenset((certificates.GROUP, rbac.GROUP))
 CACHED_NAMESPACES: Final = 10_000  # above this the cache is cleared, which also drops deleted ones
 
-INDEXED_AT_ONCE = 200  # objects: about 2 ms
+INDEXED_AT_ONCE = 200  # objects indexed in one time slice: about 2 ms
 
 
 class DynamicAdmission(Protocol):
-    """The webhooks and policies that users put before writes (`control.api.webhooks.admission`)."""
+    """The admission webhooks and policies that users configure (`control.api.webhooks.admission`)."""
 
     def concerns(self, resource: Resource) -> bool:
-        """Whether any of them may apply to this resource."""
+        """Return whether any webhook or policy may apply to a resource."""
         ...
 
     async def mutate(self, request: admission.Request, view: View, answers: dict[bytes, Any]) -> None:
-        """Let them change `request.document` before it is validated. Raises ApiError."""
+        """Run mutating admission on `request.document`, before validation. Raises ApiError."""
         ...
 
     async def validate(self, request: admission.Request, view: View, answers: dict[bytes, Any]) -> None:
-        """Let them refuse `request.document` after it was validated. Raises ApiError."""
+        """Run validating admission on `request.document`, after validation. Raises ApiError."""
         ...
 
 
@@ -60,17 +60,18 @@ class ClusterNetwork:
 
 @dataclass(frozen=True)
 class ApiContext:
-    """The parts that handlers share; all of them injected."""
+    """The injected dependencies that the handlers share."""
 
     store: Store
     leadership: Leadership
     clock: Clock
     entropy: Entropy
     registry: Registry = REGISTRY
-    given_authorizer: Authorizer | None = None  # None: what the store's roles say
+    given_authorizer: Authorizer | None = None  # None: authorize by the roles in the store
     admission: admission.Config = field(default_factory=admission.Config)
     network: ClusterNetwork = field(default_factory=ClusterNetwork)
-    root_ca: str = ""  # PEM, published in every namespace; empty: namespaces are made without it and without an account
+    # PEM, published in every namespace. If empty, new namespaces get neither the CA nor a default service account.
+    root_ca: str = ""
     dynamic_admission: list[DynamicAdmission] = field(default_factory=list)  # one in a member, none in most tests
     virtuals: dict[str, Virtual] = field(default_factory=dict)  # by `Resource.prefix`; see `virtual`
     # By `Resource.qualified`, subresource.
@@ -78,7 +79,7 @@ class ApiContext:
 
     @cached_property
     def authorizer(self) -> Authorizer:
-        """Who may do what."""
+        """The injected authorizer, or else the cluster's own."""
         return self.given_authorizer or ClusterAuthorizer(self.store)
 
     @cached_property
@@ -93,9 +94,9 @@ class ApiContext:
 
     async def indexed(self, resource: Resource) -> Index | None:
         """Like `index`, but first brings a resource's index nearly up to date, in slices, so that a lookup is quick."""
-        index, turn = self.index, TimeSlice(self.clock)
+        index, time_slice = self.index, TimeSlice(self.clock)
         while index is not None and index.catch_up(resource.prefix, INDEXED_AT_ONCE):
-            await turn.over()
+            await time_slice.over()
         return index
 
     @cached_property
@@ -104,36 +105,39 @@ class ApiContext:
         return {}
 
     def namespace(self, name: str) -> tuple[KeyValue, Mapping[str, Any]] | None:
-        """A namespace as this member has it, without waiting: its state and its document, which nobody may change."""
+        """Return a namespace's stored value and document from the local store. The document is shared: do not modify
+        it.
+        """
         kv = self.store.peek(NAMESPACES.key("", name))
         if kv is None:
             self._namespaces.pop(name, None)
             return None
-        known = self._namespaces.get(name)
-        if known is None or known[0] is not kv:
+        cached = self._namespaces.get(name)
+        if cached is None or cached[0] is not kv:
             if len(self._namespaces) >= CACHED_NAMESPACES:
                 self._namespaces.clear()
-            known = self._namespaces[name] = kv, decode_stored(kv.value)
-        return known
+            cached = self._namespaces[name] = kv, decode_stored(kv.value)
+        return cached
 
     def namespace_uid(self, name: str) -> str:
-        """The UID of a namespace as this member has it; empty if there is no such namespace."""
-        known = self.namespace(name)
-        return str(known[1]["metadata"]["uid"]) if known is not None else ""
+        """Return a namespace's UID from the local store, or "" if the namespace does not exist."""
+        cached = self.namespace(name)
+        return str(cached[1]["metadata"]["uid"]) if cached is not None else ""
 
     def time(self) -> Context:
-        """The time of a write that makes no object."""
+        """Return the registry context for a write that creates no object. It holds only the time."""
         return Context(self.clock.now())
 
     def now(self, uid: str = "", *, named: bool = False) -> Context:
-        """The time and the generated identifiers for one creation. `uid`: set if the request fixed it. `named`: no name
-        has to be generated.
+        """Return the registry context for a creation: the time, a UID and a suffix for `generateName`.
+
+        Pass `uid` if the request has already chosen the UID, and `named` if no name has to be generated.
         """
         return Context(self.clock.now(), uid or self.entropy.uid(), "" if named else self.entropy.suffix())
 
-    def resource(self, wanted: pb.Type) -> Resource:
-        """The resource that a request names. Raises ApiError NotFound."""
-        return self.registry.find(api_version=wanted.api_version, kind=wanted.kind, name=wanted.resource)
+    def resource(self, type_ref: pb.Type) -> Resource:
+        """Return the resource that a request names. Raises ApiError NotFound."""
+        return self.registry.find(api_version=type_ref.api_version, kind=type_ref.kind, name=type_ref.resource)
 
     def require(
         self,
@@ -147,8 +151,8 @@ class ApiContext:
     ) -> Access:
         """Authorize a request, and return what was authorized.
 
-        Raises ApiError Forbidden when the caller may not. A list or a watch says what it selects: agents may read
-        their pods, and users the trash of their namespace.
+        Raises ApiError Forbidden if it is not allowed. Lists and watches pass their `selection`, because agents may
+        read their pods, and users the trash of their namespace.
         """
         scope = namespace if resource.namespaced else name if resource is NAMESPACES else ""
         access = Access(verb, resource.group, resource.plural, scope, name, subresource)
@@ -167,51 +171,51 @@ class ApiContext:
         if resource.group not in PERMISSION_GRANTING_GROUPS:
             return
         authorizer = self.authorizer
-        refused = signers.refusal(authorizer, caller, resource, document, old, subresource)
-        if refused is not None:
-            raise refused
+        refusal = signers.refusal(authorizer, caller, resource, document, old, subresource)
+        if refusal is not None:
+            raise refusal
         if isinstance(authorizer, ClusterAuthorizer):
-            refused = escalation.refusal(authorizer, caller, resource, document, old)
-            if refused is not None:
-                raise refused
+            refusal = escalation.refusal(authorizer, caller, resource, document, old)
+            if refusal is not None:
+                raise refusal
 
     def require_own(
         self, caller: Caller, resource: Resource, namespace: str, name: str, subresource: str, body: Document
     ) -> None:
         """Apply the node restriction to a subresource.
 
-        Raises ApiError Forbidden when an agent acts through a subresource on what is not its own: on a token for
-        others' pods.
+        Raises ApiError Forbidden if an agent acts on an object of another node, for example by requesting a token for
+        that node's pod.
         """
         if caller.node:
             document = {**body, "metadata": {"name": name, "namespace": namespace}}
             request = admission.Request(admission.CREATE, resource, document, None, subresource, caller)
-            refused = noderestriction.admit(request, self.admission_view())
-            if refused is not None:
-                raise refused
+            refusal = noderestriction.admit(request, self.admission_view())
+            if refusal is not None:
+                raise refusal
 
     def find(self, kind: str, namespace: str, name: str) -> Document | None:
-        """An object of a built-in kind as this member has it, without waiting."""
+        """Return an object of a built-in kind from the local store, without a read barrier."""
         resource = self.registry.find(kind=kind)
         kv = self.store.peek(resource.key(namespace, name))
         return decode_stored(kv.value) if kv is not None else None
 
     def objects(self, kind: str, namespace: str) -> list[Document]:
-        """The objects of a built-in kind in a namespace, likewise."""
+        """Return a namespace's objects of a built-in kind from the local store, without a read barrier."""
         prefix = self.registry.find(kind=kind).namespace_prefix(namespace)
         return [decode_stored(kv.value) for kv in self.store.present(prefix).kvs]
 
     def namespace_of(self, resource: Resource, document: Document) -> Mapping[str, Any] | None:
-        """The namespace of an object, as this member has it; None: it has none."""
-        found = self.namespace(document["metadata"].get("namespace", "")) if resource.namespaced else None
-        return found[1] if found is not None else None
+        """Return an object's Namespace from the local store, or None if there is none."""
+        cached = self.namespace(document["metadata"].get("namespace", "")) if resource.namespaced else None
+        return cached[1] if cached is not None else None
 
     def admission_view(self, namespace: Mapping[str, Any] | None = None, account: Document | None = None) -> View:
-        """What admission decides from: what the write has read already, and how to find more."""
+        """Build admission's view of the cluster, including the objects that the write has already read."""
         return View(namespace, account, self.admission, self.find, self.objects)
 
     def webhooks_for(self, resource: Resource) -> DynamicAdmission | None:
-        """The webhooks and policies to ask about writes of a resource; None: there are none."""
+        """Return the webhooks and policies to ask about writes of a resource, or None if there are none."""
         for admitter in self.dynamic_admission:
             if admitter.concerns(resource):
                 return admitter
@@ -219,7 +223,7 @@ class ApiContext:
 
 
 def cause_of(options: pb.WriteOptions, caller: Caller) -> Cause:
-    """What is stored as the cause of a write. Only the control plane itself may act under any name: any other caller's
+    """Return the cause to store with a write. Only the control plane itself may act under any name: any other caller's
     actor is prefixed with its user name.
     """
     cause = options.cause
@@ -238,5 +242,5 @@ _MODES = {
 
 
 def mode_of(options: pb.WriteOptions) -> str:
-    """The registry's name of the field validation asked for."""
+    """Return the requested field validation mode, as the registry names it."""
     return _MODES.get(options.field_validation, "Strict")

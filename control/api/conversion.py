@@ -1,13 +1,12 @@
 """Converts between stored bytes and the documents of an API version.
 
-Most kinds have one version, whose bytes are stored and shown as they are: for them everything here returns its argument
-after checking `Resource.served_as_stored`. For the others (further versions of a built-in kind, custom resources) a
-request is carried out in the version it is made in: what is read is converted from what is stored right after it leaves
-the store, what is written right before it enters it. Selectors, tables, admission and validation in between never see
-another version.
+Most kinds have one version, whose bytes are stored and served as they are: for them everything here returns its
+argument after checking `Resource.served_as_stored`. For the others (further versions of a built-in kind, custom
+resources) a request is handled in its own version. Objects are converted right after they are read from the store, and
+right before they are written. Selectors, tables, admission and validation in between never see another version.
 
-Many documents are converted by one call of a webhook. One that fails refuses the whole read: a list without some of its
-objects would be taken as complete.
+One webhook call converts many documents. If it fails, the whole read fails: a list without some of its objects would be
+taken as complete.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ Spliced = tuple[bytes, int]  # bytes, and where the revision is inserted
 
 
 async def document_of(resource: Resource, kv: KeyValue) -> Document:
-    """The decoded document of a key's state, in the resource's version. Raises ApiError."""
+    """Decode a stored object into the resource's version. Raises ApiError."""
     document = registry.decode_stored(kv.value)
     if resource.conversion is None or resource.conversion.is_stored_as_served(kv.value):
         return document
@@ -35,42 +34,42 @@ async def document_of(resource: Resource, kv: KeyValue) -> Document:
 
 
 async def values(resource: Resource, stored: Sequence[bytes]) -> Sequence[bytes]:
-    """Stored bytes in the resource's version. Raises ApiError."""
+    """Convert stored bytes to the resource's version. Raises ApiError."""
     conversion = resource.conversion
     if conversion is None:
         return stored
-    shown = list(stored)
-    different = [index for index, value in enumerate(shown) if not conversion.is_stored_as_served(value)]
-    if different:
-        converted = await conversion.from_storage([registry.decode_stored(shown[index]) for index in different])
-        for index, document in zip(different, converted, strict=True):
-            shown[index] = encoded(document)
-    return shown
+    served = list(stored)
+    to_convert = [index for index, value in enumerate(served) if not conversion.is_stored_as_served(value)]
+    if to_convert:
+        converted = await conversion.from_storage([registry.decode_stored(served[index]) for index in to_convert])
+        for index, document in zip(to_convert, converted, strict=True):
+            served[index] = encoded(document)
+    return served
 
 
 async def states(resource: Resource, kvs: Sequence[KeyValue]) -> Sequence[KeyValue]:
-    """Keys' states with their values in the resource's version. Raises ApiError."""
+    """Convert the values of stored keys to the resource's version. Raises ApiError."""
     if resource.served_as_stored:
         return kvs
-    shown = await values(resource, [kv.value for kv in kvs])
-    return [msgspec.structs.replace(kv, value=value) for kv, value in zip(kvs, shown, strict=True)]
+    served = await values(resource, [kv.value for kv in kvs])
+    return [msgspec.structs.replace(kv, value=value) for kv, value in zip(kvs, served, strict=True)]
 
 
 async def batch(resource: Resource, changes: EventBatch) -> EventBatch:
-    """Events with their values in the resource's version. Raises ApiError."""
+    """Convert the values of events to the resource's version. Raises ApiError."""
     if resource.served_as_stored or not changes.events:
         return changes
     stored: list[bytes] = []
     for event in changes.events:
         stored += [event.value] if event.value is not None else []
         stored += [event.previous.value] if event.previous is not None else []
-    shown = iter(await values(resource, stored))
+    served = iter(await values(resource, stored))
     events = []
     for event in changes.events:
-        value = next(shown) if event.value is not None else None
+        value = next(served) if event.value is not None else None
         previous = event.previous
         if previous is not None:
-            previous = msgspec.structs.replace(previous, value=next(shown))
+            previous = msgspec.structs.replace(previous, value=next(served))
         events.append(_event(event, value, previous))
     return msgspec.structs.replace(changes, events=tuple(events))
 
@@ -80,7 +79,7 @@ def _event(event: Event, value: bytes | None, previous: KeyValue | None) -> Even
 
 
 class Encoded(NamedTuple):
-    """What is stored of a document, and what is shown of it where that is another version."""
+    """A document's bytes for the store. If it had to be converted, `shown` has its bytes in the request's version."""
 
     value: bytes
     splice: int
@@ -88,15 +87,15 @@ class Encoded(NamedTuple):
 
 
 async def to_stored(resource: Resource, document: Document) -> Encoded:
-    """The bytes to store for a document of the resource's version. Raises ApiError."""
+    """Return the bytes to store for a document of the resource's version. Raises ApiError."""
     if resource.conversion is None:
         return Encoded(*registry.encode(document))
-    shown = registry.encode(document)
-    return Encoded(*registry.encode(await resource.conversion.to_storage(registry.copy(document))), shown)
+    served = registry.encode(document)
+    return Encoded(*registry.encode(await resource.conversion.to_storage(registry.copy(document))), served)
 
 
 async def convert_version(document: Document, source: Resource, target: Resource) -> Document:
-    """A document of one version of its kind in another one; the argument stays as it is. Raises ApiError."""
+    """Return a copy of a document in another version of its kind. Raises ApiError."""
     document = registry.copy(document)
     if source is target:
         return document
@@ -108,19 +107,20 @@ async def convert_version(document: Document, source: Resource, target: Resource
 
 
 async def is_stored(resource: Resource, document: Document, current: KeyValue) -> bool:
-    """Whether storing a document that equals what is shown would change nothing: it may be stored in an older version,
-    and is then rewritten.
+    """Return whether the store already holds an unchanged document in the current storage version.
+
+    An object in an older version must be rewritten even by an update that changes nothing.
     """
     if resource.conversion is None:
         return True
-    wanted = await resource.conversion.to_storage(registry.copy(document))
-    present = registry.decode_stored(current.value)
-    wanted["metadata"]["resourceVersion"] = present["metadata"].get("resourceVersion")
-    return wanted == present
+    converted = await resource.conversion.to_storage(registry.copy(document))
+    stored = registry.decode_stored(current.value)
+    converted["metadata"]["resourceVersion"] = stored["metadata"].get("resourceVersion")
+    return converted == stored
 
 
 def encoded(document: Document) -> bytes:
-    """A document as it would be read from the store: with its revision in place."""
+    """Encode a document as the store would return it, with its revision filled in."""
     value, splice = registry.encode(document)
     revision = str(document["metadata"].get("resourceVersion", "")).encode()
     return b"%b%b%b" % (value[:splice], revision, value[splice:])

@@ -20,7 +20,7 @@ from steersman.errors import ApiError, Cause, expired, unavailable
 
 
 def from_store(error: StoreError) -> ApiError:
-    """The API error for a store error.
+    """Return the API error for a store error.
 
     A write that may still be applied is a Timeout, never ServiceUnavailable: clients retry the latter automatically.
     """
@@ -58,21 +58,21 @@ def from_store(error: StoreError) -> ApiError:
 
 
 def oldest_revision_time(error: CompactedError) -> str:
-    """Write the oldest revision's time as ` of TIME`; nothing when it is not known."""
+    """Format the oldest revision's time as ` of TIME`, or return "" if it is unknown."""
     return f" of {rfc3339(error.since)}" if error.since is not None else ""
 
 
 def expired_before(moment: str, oldest: int, when: dt.datetime | None) -> ApiError:
-    """The error for a point in time whose state is no longer kept."""
+    """Return the error for a point in time whose state is no longer kept."""
     time = f" of {rfc3339(when)}" if when is not None else ""
-    young = " (the cluster did not exist yet)" if oldest <= 1 else ""
+    hint = " (the cluster did not exist yet)" if oldest <= 1 else ""
     return expired(
-        f"the state at {moment} is no longer retained: revisions {oldest}{time} and newer are available{young}"
+        f"the state at {moment} is no longer retained: revisions {oldest}{time} and newer are available{hint}"
     )
 
 
-def no_leader(leader: str = "", why: str = "") -> ApiError:
-    """Nothing was done, and trying again soon helps."""
+def no_leader(leader: str = "", reason: str = "") -> ApiError:
+    """Return the error for a request that needs the leader. The request had no effect, so it is safe to retry."""
     if leader:
         return unavailable(f"this member is not the leader (current leader: {leader}); try again")
-    return unavailable(f"the control plane has no leader at the moment{f' ({why})' if why else ''}; try again")
+    return unavailable(f"the control plane has no leader at the moment{f' ({reason})' if reason else ''}; try again")

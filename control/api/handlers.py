@@ -42,7 +42,7 @@ from steersman.errors import ApiError, bad_request
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
-BATCH_LIMIT = 1_000  # writes in one batch: about 3 MiB of log at most, and a bounded stay in the event loop
+BATCH_LIMIT = 1_000  # writes in one batch: limits it to about 3 MiB of log, and bounds its time in the event loop
 CHUNK = 200  # deletions of a collection that share one trip through the log
 
 _PROPAGATION = {
@@ -52,12 +52,12 @@ _PROPAGATION = {
 }
 
 
-class _Kind(msgspec.Struct, gc=False):
-    apiVersion: str = ""  # noqa: N815 - as the document says it
+class _TypeMeta(msgspec.Struct, gc=False):
+    apiVersion: str = ""  # noqa: N815 - the JSON field name
     kind: str = ""
 
 
-_kind = msgspec.json.Decoder(_Kind)
+_type_meta = msgspec.json.Decoder(_TypeMeta)
 
 
 class Handlers:
@@ -84,63 +84,63 @@ class Handlers:
         return await guarded(self.reads.list(request, caller))
 
     def watch(self, request: pb.WatchRequest, caller: Caller) -> AsyncGenerator[pb.WatchResponse, None]:
-        """Follow one kind."""
+        """Watch the objects of one kind."""
         return guarded_stream(self.watching.watch(request, caller))
 
     async def kinds(self, request: pb.KindsRequest, caller: Caller) -> pb.KindsResponse:
-        """What is served."""
+        """List the kinds that are served."""
         return await guarded(self.reads.kinds(request, caller))
 
     async def schema(self, request: pb.SchemaRequest, caller: Caller) -> pb.SchemaResponse:
-        """What the fields of a kind are."""
+        """Return a kind's schema."""
         return await guarded(self.reads.schema(request, caller))
 
     async def history(self, request: pb.HistoryRequest, caller: Caller) -> pb.HistoryResponse:
-        """What became of one object."""
+        """Return the change history of one object."""
         return await guarded(self.reads.history.history(request, caller))
 
     async def moment(self, request: pb.MomentRequest, caller: Caller) -> pb.MomentResponse:
-        """Which revision was the newest at a point in time."""
+        """Return the newest revision at a point in time."""
         return await guarded(self.reads.history.moment(request, caller))
 
     async def why(self, request: pb.WhyRequest, caller: Caller) -> pb.WhyResponse:
-        """Why an object is as it is."""
+        """Explain an object's state."""
         return await guarded(self.reasons.why(request, caller))
 
     async def changes(self, request: pb.ChangesRequest, caller: Caller) -> pb.ChangesResponse:
-        """What people changed lately."""
+        """List the recent changes that users made."""
         return await guarded(self.reasons.changes(request, caller))
 
     async def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
-        """What a change led to."""
+        """Return the effects of a change."""
         return await guarded(self.reasons.trace(request, caller))
 
     # --- writes ---
 
     async def create(self, request: pb.CreateRequest, caller: Caller) -> pb.WriteResponse:
-        """Create an object, or act through a subresource: bind a pod, evict one; or ask a virtual resource."""
-        resource = self._named(request)
+        """Create an object, or post to a subresource (such as binding or eviction) or a virtual resource."""
+        resource = self._named_resource(request)
         if resource is None or resource.virtual or request.subresource:
-            acted = await self._act_on_subresource(request, caller, resource)
-            if acted is not None:
-                return acted
+            response = await self._act_on_subresource(request, caller, resource)
+            if response is not None:
+                return response
         return await self._engine.execute(self._create(request, caller, resource))
 
     def create_stored(
         self, data: bytes, resource: Resource, namespace: str, options: pb.WriteOptions, caller: Caller
     ) -> Awaitable[pb.WriteResponse]:
-        """As `create`, of a document whose kind is known and stored: without a message, which would cost as much as
-        reading it.
+        """Create an object of a known, stored kind. This is a faster form of `create`.
 
-        The answer's object is the document alone.
+        It takes no request message, which would cost as much as parsing the document. The response's object holds only
+        the document.
         """
         create = Create(self.context, self._allocator, data, namespace, options, caller, resource)
         create.bare = True
         return self._engine.execute(create)
 
     async def create_together(self, requests: Sequence[pb.CreateRequest], caller: Caller) -> None:
-        """Carry out creations or bindings of different objects, all of them or none. Raises ApiError, the first refusal."""
-        writes = [self._create(request, caller, self._named(request)) for request in requests]
+        """Atomically create or bind several distinct objects. Raises the first ApiError."""
+        writes = [self._create(request, caller, self._named_resource(request)) for request in requests]
         await self._engine.execute(AtomicWrites(writes))
 
     async def update(self, request: pb.UpdateRequest, caller: Caller) -> pb.WriteResponse:
@@ -168,18 +168,20 @@ class Handlers:
             raise ApiError(
                 "MethodNotAllowed", f"{resource.qualified} do not support deletecollection: delete them by name"
             )
-        response, found = await guarded(self.reads.listed(listing, caller, "deletecollection"))
-        for start in range(0, len(found), CHUNK):
+        response, kvs = await guarded(self.reads.listed(listing, caller, "deletecollection"))
+        for start in range(0, len(kvs), CHUNK):
             deletions = []
-            for kv in found[start : start + CHUNK]:
-                one = pb.DeleteRequest()
-                one.CopyFrom(request.delete)
-                one.type.CopyFrom(listing.type)
-                one.namespace, _, one.name = kv.key.removeprefix(resource.prefix).rpartition("/")
-                if not one.preconditions.uid:
+            for kv in kvs[start : start + CHUNK]:
+                delete_request = pb.DeleteRequest()
+                delete_request.CopyFrom(request.delete)
+                delete_request.type.CopyFrom(listing.type)
+                delete_request.namespace, _, delete_request.name = kv.key.removeprefix(resource.prefix).rpartition("/")
+                if not delete_request.preconditions.uid:
                     # never delete an object that was recreated under the same name
-                    one.preconditions.uid = uid_of(kv.value)
-                deletions.append(Deletion(self.context, self._allocator, one, caller, verb="deletecollection"))
+                    delete_request.preconditions.uid = uid_of(kv.value)
+                deletions.append(
+                    Deletion(self.context, self._allocator, delete_request, caller, verb="deletecollection")
+                )
             for outcome in await self._engine.execute_all(deletions):
                 if isinstance(outcome, ApiError) and outcome.reason not in ("NotFound", "Conflict"):
                     raise outcome
@@ -192,7 +194,7 @@ class Handlers:
         write: undo_writer.Write | None = None,
         timeout_s: float | None = None,
     ) -> pb.UndoResponse:
-        """Take a change back. `write` carries writes to the leader; None: that is this member."""
+        """Undo a change. `write` forwards writes to the leader. Without it, this member writes them itself."""
         audited = partial(audited_batch, write or partial(self.batch, caller=caller), caller, self.context.registry)
         call = undoing.UndoCall(self.context, self.reasons, self.simulations, caller)
         return pb.UndoResponse(json=(await call.run(request, audited, timeout_s or DEFAULT_TIMEOUT_S)).encode())
@@ -201,34 +203,34 @@ class Handlers:
         """Carry out many independent writes; each has its own outcome."""
         if len(request.writes) > BATCH_LIMIT:
             raise bad_request(f"a batch may contain at most {BATCH_LIMIT} writes, not {len(request.writes)}")
-        found: dict[int, Outcome] = {}
+        outcomes: dict[int, Outcome] = {}
         writes: list[Write] = []
-        numbers: list[int] = []
-        turn = TimeSlice(self.context.clock)
-        for number, write in enumerate(request.writes):
-            await turn.over()
+        positions: list[int] = []
+        time_slice = TimeSlice(self.context.clock)
+        for position, write in enumerate(request.writes):
+            await time_slice.over()
             try:
                 writes.append(self._write(write, caller))
-                numbers.append(number)
+                positions.append(position)
             except ApiError as error:
-                found[number] = error
-        found.update(zip(numbers, await self._engine.execute_all(writes), strict=True))
+                outcomes[position] = error
+        outcomes.update(zip(positions, await self._engine.execute_all(writes), strict=True))
         response = pb.BatchResponse()
-        for number in range(len(request.writes)):
-            await turn.over()
-            outcome = found[number]
+        for position in range(len(request.writes)):
+            await time_slice.over()
+            outcome = outcomes[position]
             if isinstance(outcome, ApiError):
                 response.results.add(error=outcome.to_proto())
             else:
                 response.results.add(response=outcome)
         return response
 
-    # --- what is answered without being stored (see `virtual`) ---
+    # --- responses that are computed, not stored (see `virtual`) ---
 
     async def _act_on_subresource(
         self, request: pb.CreateRequest, caller: Caller, resource: Resource | None
     ) -> pb.WriteResponse | None:
-        """What a virtual resource or an acting subresource answers to a posted document; None: neither is asked."""
+        """Handle a post to a virtual resource or an action subresource. Return None for any other request."""
         context = self.context
         if resource is None and context.virtuals and not request.subresource:
             resource = _virtual_kind(context.registry, request.object.json)
@@ -242,22 +244,24 @@ class Handlers:
             context.require(caller, "create", resource, request.namespace, request.name, request.subresource)
             body, warnings = registry.parse(request.object.json, mode_of(request.options))
             context.require_own(caller, resource, request.namespace, request.name, request.subresource, body)
-            answer = await action.act(resource, request.namespace, request.name, body, caller, request.options)
-            return _answer(answer, warnings)
+            result = await action.act(resource, request.namespace, request.name, body, caller, request.options)
+            return _created_response(result, warnings)
         if not resource.virtual or resource is BINDINGS:
             return None
         namespace = request.namespace or (DEFAULT_NAMESPACE if resource.namespaced else "")
         context.require(caller, "create", resource, namespace)
         body, warnings = resource.decode(request.object.json, mode_of(request.options))
         resource.set_namespace(body, namespace)
-        return _answer(await virtual_of(context, resource).create(body, namespace, caller, request.options), warnings)
+        return _created_response(
+            await virtual_of(context, resource).create(body, namespace, caller, request.options), warnings
+        )
 
-    # --- which write a request is ---
+    # --- from requests to writes ---
 
     def _write(self, write: pb.BatchRequest.Write, caller: Caller) -> Write:
         match write.WhichOneof("write"):
             case "create":
-                return self._create(write.create, caller, self._named(write.create))
+                return self._create(write.create, caller, self._named_resource(write.create))
             case "update":
                 return Update(self.context, self._allocator, write.update, caller)
             case "patch":
@@ -272,13 +276,13 @@ class Handlers:
         apply = ServerSideApply if request.server_side else Apply
         return apply(self.context, self._allocator, request, caller)
 
-    def _named(self, request: pb.CreateRequest) -> Resource | None:
-        """The resource that a request names beside its document; None: the document names it. Raises ApiError NotFound."""
+    def _named_resource(self, request: pb.CreateRequest) -> Resource | None:
+        """Return the resource in the request's `type`, or None if only the document names it. Raises ApiError NotFound."""
         return self.context.resource(request.type) if request.HasField("type") else None
 
     def _create(self, request: pb.CreateRequest, caller: Caller, resource: Resource | None) -> Write:
         match request.subresource:
-            case "" if resource is BINDINGS or (resource is None and self._binds(request)):
+            case "" if resource is BINDINGS or (resource is None and self._is_binding(request)):
                 return Binding(self.context, self._allocator, request, caller, BINDINGS)
             case "":
                 data, namespace = request.object.json, request.namespace
@@ -290,18 +294,18 @@ class Handlers:
         pods: Resource = self.context.registry.find(kind="Pod")
         raise unknown_subresource(pods, request.name, request.subresource)
 
-    def _binds(self, request: pb.CreateRequest) -> bool:
-        """Whether a document that was sent without a resource name is a Binding."""
+    def _is_binding(self, request: pb.CreateRequest) -> bool:
+        """Return whether a document that was sent without a resource name is a Binding."""
         return (
             b'"Binding"' in request.object.json
             and _virtual_kind(self.context.registry, request.object.json) is BINDINGS
         )
 
     def _eviction(self, request: pb.CreateRequest, caller: Caller) -> Write:
-        """An Eviction is a deletion of the pod it names, with the options it holds, if its disruption budget allows."""
+        """Build the write for an Eviction: a deletion of the pod, if its disruption budget allows."""
         document, _ = registry.parse(request.object.json)
         metadata, options = _mapping(document, "metadata"), _mapping(document, "deleteOptions")
-        wanted = _mapping(options, "preconditions")
+        preconditions = _mapping(options, "preconditions")
         namespace, name = posted_to(request, metadata)
         pods = self.context.registry.find(kind="Pod")
         self.context.require(caller, "create", pods, namespace, name, "eviction")
@@ -321,25 +325,25 @@ class Handlers:
             if type(grace) is not int or not 0 <= grace <= MAX_INT64:
                 raise bad_request("deleteOptions.gracePeriodSeconds must be a non-negative integer")
             deletion.grace_period_seconds = grace
-        deletion.preconditions.uid = str(wanted.get("uid") or "")
-        resource_version = str(wanted.get("resourceVersion") or "0")
+        deletion.preconditions.uid = str(preconditions.get("uid") or "")
+        resource_version = str(preconditions.get("resourceVersion") or "0")
         deletion.preconditions.revision = revision_of(resource_version, "deleteOptions.preconditions.resourceVersion")
         return Eviction(self.context, self._allocator, deletion, caller, document)
 
 
 def _virtual_kind(kinds: Registry, data: bytes) -> Resource | None:
-    """The virtual kind that a document declares; None: the kind is not virtual, or cannot be read."""
+    """Return the virtual kind that a document declares, or None if the kind is not virtual, or cannot be read."""
     if not kinds.has_virtual:
         return None
     try:
-        type_meta = _kind.decode(data)
+        type_meta = _type_meta.decode(data)
         resource: Resource = kinds.find(api_version=type_meta.apiVersion, kind=type_meta.kind)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ApiError):
         return None  # planning reports its own error
     return resource if resource.virtual else None
 
 
-def _answer(document: dict[str, Any], warnings: list[str]) -> pb.WriteResponse:
+def _created_response(document: dict[str, Any], warnings: list[str]) -> pb.WriteResponse:
     metadata = _mapping(document, "metadata")
     message = pb.Object(
         api_version=str(document.get("apiVersion", "")),

@@ -12,7 +12,7 @@ from steersman.v1 import node_pb2
 async def review(
     authenticator: Authenticator, authorizer: Authorizer, node: str, request: node_pb2.KubeletAccessRequest
 ) -> node_pb2.KubeletAccessResponse:
-    """Decide about a request that `node` has received. The node has verified the client certificate. Raises ApiError."""
+    """Authorize a request that `node` has received. The node has verified the client certificate. Raises ApiError."""
     try:
         caller = await authenticator.authenticate(request.certificate, {AUTHORIZATION: request.authorization})
     except ValueError:  # not a certificate

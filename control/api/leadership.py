@@ -24,11 +24,11 @@ class LeaderView(Protocol):
 
 
 class Leadership:
-    """The newest observation, and a way to wait for the next.
+    """The current leader as this member knows it, with an event to wait for changes.
 
     Args:
         name: this member.
-        alone: there is nobody else, so this member leads from the start (a store without Raft).
+        alone: there are no other members, so this member leads from the start (a store without Raft).
     """
 
     def __init__(self, name: str, *, alone: bool = False) -> None:
@@ -46,27 +46,27 @@ class Leadership:
 
     async def while_leading(self, work: Callable[[], Awaitable[None]]) -> None:
         """Run `work` during each term that this member leads, cancelling it when the term ends. Runs until cancelled."""
-        term, leading = 0, None
+        term, task = 0, None
         try:
             while True:
                 changed = self.changed
-                wanted = self.term if self.is_self else 0
-                if wanted != term:
-                    if leading is not None:
+                own_term = self.term if self.is_self else 0
+                if own_term != term:
+                    if task is not None:
                         log.info("member %s is no longer the leader", self.name)
-                        await cancel_and_wait(leading)
-                        leading = None
-                    if wanted:
-                        log.info("member %s is the leader in term %d", self.name, wanted)
-                        leading = asyncio.ensure_future(work())
-                    term = wanted
+                        await cancel_and_wait(task)
+                        task = None
+                    if own_term:
+                        log.info("member %s is the leader in term %d", self.name, own_term)
+                        task = asyncio.ensure_future(work())
+                    term = own_term
                 await changed.wait()
         finally:
-            if leading is not None:
-                await cancel_and_wait(leading)
+            if task is not None:
+                await cancel_and_wait(task)
 
     async def follow(self, views: AsyncIterator[LeaderView]) -> None:
-        """Keep current from Raft's observations until cancelled."""
+        """Apply Raft's leadership updates until cancelled."""
         async for view in views:
             self.update(view)
 

@@ -57,7 +57,7 @@ class LocalTransport:
         """Call a method of the object service."""
         function: Any = self._unary.get(method)
         if service != "Objects" or function is None:
-            _not_here(service, method)
+            _unsupported(service, method)
         try:
             async with asyncio.timeout(timeout):
                 return await function(request, self._caller)
@@ -65,18 +65,18 @@ class LocalTransport:
             raise ApiError("Timeout", f"{method} timed out after {timeout:g} s") from None
 
     def stream(self, service: str, method: str, request: Message) -> AsyncIterator[Any]:
-        """Follow objects."""
+        """Watch objects."""
         if (service, method) != ("Objects", "Watch"):
-            _not_here(service, method)
+            _unsupported(service, method)
         return self._watch(request, self._caller)
 
     def duplex(self, service: str, method: str) -> Duplex:
         """Not supported: the object service has no bidirectional method."""
-        _not_here(service, method)
+        _unsupported(service, method)
 
     async def close(self) -> None:
         """Do nothing: there are no resources to release."""
 
 
-def _not_here(service: str, method: str) -> NoReturn:
+def _unsupported(service: str, method: str) -> NoReturn:
     raise ApiError("MethodNotAllowed", f"{service}.{method} is not available to in-process clients")

@@ -1,7 +1,7 @@
 """Wraps stored bytes in gRPC messages without decoding them.
 
-Stored documents begin with `{"metadata":{"resourceVersion":"REVISION","uid":"UID"` (the codec sees to it), so what the
-typed fields repeat is cut out of the bytes; the document itself is never touched.
+Stored documents begin with `{"metadata":{"resourceVersion":"REVISION","uid":"UID"` (the codec guarantees it). So the
+UID can be sliced out of the bytes without parsing the document.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _head = msgspec.json.Decoder(_Head)
 
 
 def uid_of(value: bytes) -> str:
-    """metadata.uid of stored bytes."""
+    """Return `metadata.uid` of a stored object."""
     end = value.find(b'"', codec.SPLICE)
     start = end + 1 + len(_UID_KEY)
     if value.startswith(_UID_KEY, end + 1) and value[start + _UID_LENGTH : start + _UID_LENGTH + 1] == b'"':
@@ -43,19 +43,19 @@ def uid_of(value: bytes) -> str:
 
 
 def restamped(value: bytes, revision: int) -> bytes:
-    """Stored bytes as if written at `revision`: how a watch reports an object that its selector no longer matches."""
+    """Replace the revision in stored bytes. A watch does this for an object that its selector no longer matches."""
     if not value.startswith(_START):
         return value
     return b"%b%d%b" % (value[: codec.SPLICE], revision, value[value.index(b'"', codec.SPLICE) :])
 
 
 def without_revision(value: bytes) -> bytes:
-    """Stored bytes that have no revision yet, as clients see them: without the empty member in its place."""
+    """Remove the empty `resourceVersion` from bytes that have no revision yet."""
     return value.replace(_EMPTY, b'{"metadata":{', 1) if value.startswith(_EMPTY) else value
 
 
 def object_of(resource: Resource, key: str, value: bytes, revision: int, cause: Cause | None = None) -> pb.Object:
-    """The wire representation of stored bytes."""
+    """Wrap stored bytes in an Object message."""
     message = pb.Object()
     describe(message, resource, key, value, revision, cause)
     return message
@@ -64,7 +64,7 @@ def object_of(resource: Resource, key: str, value: bytes, revision: int, cause: 
 def describe(
     message: pb.Object, resource: Resource, key: str, value: bytes, revision: int, cause: Cause | None = None
 ) -> None:
-    """Fill in the wire representation of stored bytes; where it is part of another message, nothing is copied twice."""
+    """Fill in an Object message from stored bytes. For a nested message, filling it in place saves a copy."""
     message.api_version = resource.api_version
     message.kind = resource.kind
     message.namespace, _, message.name = key[len(resource.prefix) :].rpartition("/")
@@ -78,10 +78,10 @@ def describe(
 
 
 def object_of_kv(resource: Resource, kv: KeyValue) -> pb.Object:
-    """The wire representation of a key's state."""
+    """Wrap a stored key and value in an Object message."""
     return object_of(resource, kv.key, kv.value, kv.mod_revision)
 
 
 def array_of(values: Iterable[bytes]) -> bytes:
-    """JSON documents in one array: how lists travel, so that no object of theirs costs a call."""
+    """Join JSON documents into an array. Lists are sent this way to avoid one call for each object."""
     return b"[%b]" % b",".join(values)

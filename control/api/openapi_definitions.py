@@ -1,6 +1,6 @@
-"""The schemas of kinds in OpenAPI format, with all that they refer to. Clients use them to validate and explain.
+"""OpenAPI definitions of kinds and of the types that they refer to. Clients use them to validate and explain objects.
 
-Made of the published schemas, and of custom kinds' own.
+They are built from Kubernetes' published schemas and from the schemas of custom resources.
 """
 
 from __future__ import annotations
@@ -26,34 +26,34 @@ INT_OR_STRING: Final = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 
 
 class Definitions:
-    """Schemas as far as they are referred to."""
+    """Collects the definitions that an OpenAPI document refers to."""
 
     def __init__(self, prefix: str, *, v3: bool) -> None:
         self._prefix = prefix
         self._v3 = v3
         self._published = schemas.published()
-        self._found: dict[str, Document] = {}
+        self._definitions: dict[str, Document] = {}
         self._kinds: dict[str, list[Document]] = {}
 
     def of(self, resource: Resource) -> Document:
-        """A reference to a kind's schema."""
-        name, own = definition_name(resource), resource.openapi
-        if own is not None:
-            if name not in self._found:
-                self._found[name] = {}
-                self._found[name] = self._custom(own)
+        """Return a reference to a kind's schema."""
+        name, custom_schema = definition_name(resource), resource.openapi
+        if custom_schema is not None:
+            if name not in self._definitions:
+                self._definitions[name] = {}
+                self._definitions[name] = self._custom(custom_schema)
         else:
             self._add(name)
         self._add_kind(name, resource.group, resource.version, resource.kind)
         return {"$ref": self._prefix + name}
 
     def list_of(self, resource: Resource) -> Document:
-        """A reference to the schema of a kind's list."""
+        """Return a reference to the schema of a kind's list."""
         name = definition_name(resource) + "List"
-        if name not in self._found:
+        if name not in self._definitions:
             item = self.of(resource)
             self._add(META + "ListMeta")
-            self._found[name] = {
+            self._definitions[name] = {
                 "description": f"A list of {resource.kind}.",
                 "type": "object",
                 "required": ["items"],
@@ -68,14 +68,14 @@ class Definitions:
         return {"$ref": self._prefix + name}
 
     def published(self, name: str) -> Document:
-        """A reference to a published definition, or any object where there is none."""
+        """Return a reference to a published definition, or a generic object schema if there is no such definition."""
         if not self._published.has(name):
             return {"type": "object"}
         self._add(name)
         return {"$ref": self._prefix + name}
 
     def kind(self, group: str, version: str, kind: str) -> Document:
-        """A reference to a published kind, served or not."""
+        """Return a reference to a published kind, served or not."""
         try:
             name = self._published.definition_of(group, version, kind)
         except KeyError:
@@ -84,30 +84,30 @@ class Definitions:
         return self.published(name)
 
     def collected(self) -> dict[str, Document]:
-        """All that were referred to."""
+        """Return all definitions that were referred to, sorted by name."""
         for name, kinds in self._kinds.items():
-            self._found[name][GVK] = kinds
-        return dict(sorted(self._found.items()))
+            self._definitions[name][GVK] = kinds
+        return dict(sorted(self._definitions.items()))
 
     def _add_kind(self, name: str, group: str, version: str, kind: str) -> None:
         gvk = {"group": group, "kind": kind, "version": version}
-        known = self._kinds.setdefault(name, [])
-        if gvk not in known:
-            known.append(gvk)
+        kinds = self._kinds.setdefault(name, [])
+        if gvk not in kinds:
+            kinds.append(gvk)
 
     def _add(self, name: str) -> None:
-        if name in self._found:
+        if name in self._definitions:
             return
-        self._found[name] = {}
+        self._definitions[name] = {}
         if name == INT_OR_STRING:
-            self._found[name] = self._int_or_string()
+            self._definitions[name] = self._int_or_string()
         elif name == QUANTITY:
-            self._found[name] = {"description": "A fixed-point number, such as 100m or 2Gi.", **self._quantity()}
+            self._definitions[name] = {"description": "A fixed-point number, such as 100m or 2Gi.", **self._quantity()}
         else:
-            self._found[name] = self._clean(self._published.raw(name))
-            for key, place in self._found[name].get("properties", {}).items() if self._v3 else ():
+            self._definitions[name] = self._clean(self._published.raw(name))
+            for key, field_schema in self._definitions[name].get("properties", {}).items() if self._v3 else ():
                 if values := enums.enum_values().get((name, key)):
-                    place["enum"] = list(values)
+                    field_schema["enum"] = list(values)
 
     def _int_or_string(self) -> Document:
         converted: Document = {
@@ -124,27 +124,31 @@ class Definitions:
         return {"allOf": [reference], "default": {}} if self._v3 else reference
 
     def _clean(self, schema: Mapping[str, Any]) -> Document:
-        """A published schema in OpenAPI format: no null types, no lists of types, local references."""
+        """Convert a published schema to OpenAPI format: no null types, no lists of types, local references."""
         reference = schema.get("$ref")
         if reference:
             name = reference.rpartition("/")[2]
             self._add(name)
-            found: Document = {"$ref": self._prefix + name}
+            local_ref: Document = {"$ref": self._prefix + name}
             if "description" not in schema:
-                return found
+                return local_ref
             return (
-                {"allOf": [found], "description": schema["description"]}
+                {"allOf": [local_ref], "description": schema["description"]}
                 if self._v3
-                else {**found, "description": schema["description"]}
+                else {**local_ref, "description": schema["description"]}
             )
         cleaned: Document = {}
         for key, value in schema.items():
             match key:
                 case "type":
-                    kinds = [one for one in value if one != "null"] if isinstance(value, list) else [value]
-                    cleaned["type"] = kinds[0]
+                    types = (
+                        [type_name for type_name in value if type_name != "null"]
+                        if isinstance(value, list)
+                        else [value]
+                    )
+                    cleaned["type"] = types[0]
                 case "properties":
-                    cleaned[key] = {name: self._clean(place) for name, place in value.items()}
+                    cleaned[key] = {name: self._clean(field_schema) for name, field_schema in value.items()}
                 case "items":
                     cleaned[key] = self._clean(value)
                 case "additionalProperties":
@@ -157,30 +161,32 @@ class Definitions:
         return cleaned
 
     def _custom(self, schema: Mapping[str, Any]) -> Document:
-        """A custom kind's schema, with what every object has beside it."""
+        """Convert a custom kind's schema, and add apiVersion, kind and metadata."""
         if not self._v3 and schema.get(PRESERVE_UNKNOWN_FIELDS):
             return {"type": "object"}  # kubectl would treat any listed properties as the complete list
-        converted = self._place(schema)
+        converted = self._convert_node(schema)
         if converted.get("type", "object") != "object":
             return converted
         converted["type"] = "object"
         return self._with_envelope(converted)
 
-    def _with_envelope(self, place: Document) -> Document:
-        """An object's schema with the standard definitions of the fields that every object has."""
+    def _with_envelope(self, schema: Document) -> Document:
+        """Return an object's schema with the standard definitions of the fields that every object has."""
         standard = self._published.raw(ANY_KIND)["properties"]
         envelope = {name: self._clean(standard[name]) for name in ("apiVersion", "kind", "metadata")}
-        place["properties"] = {**place.get("properties", {}), **envelope}
-        return place
+        schema["properties"] = {**schema.get("properties", {}), **envelope}
+        return schema
 
-    def _place(self, schema: Mapping[str, Any]) -> Document:
-        """One node of a custom kind's schema and all below it; for OpenAPI v2, without what v2 cannot express."""
+    def _convert_node(self, schema: Mapping[str, Any]) -> Document:
+        """Convert a node of a custom kind's schema recursively. For OpenAPI v2, drop the keywords that it cannot
+        express.
+        """
         converted: Document = {}
         for key, value in (schema if self._v3 else _in_v2(schema)).items():
             if key == "properties":
-                converted[key] = {name: self._place(place) for name, place in value.items()}
+                converted[key] = {name: self._convert_node(field_schema) for name, field_schema in value.items()}
             elif key in ("items", "additionalProperties") and isinstance(value, dict):
-                converted[key] = self._place(value)
+                converted[key] = self._convert_node(value)
             else:
                 converted[key] = value
         embedded = schema.get("x-kubernetes-embedded-resource") and (self._v3 or not _is_open(schema))
@@ -188,23 +194,25 @@ class Definitions:
 
 
 def _in_v2(schema: Mapping[str, Any]) -> Document:
-    """One schema node without what OpenAPI v2 cannot express, and without what would make kubectl refuse a valid
+    """Return one schema node without what OpenAPI v2 cannot express, and without what would make kubectl refuse a valid
     object.
 
     Source: apiextensions-apiserver's ToStructuralOpenAPIV2.
     """
-    kept = {key: value for key, value in schema.items() if key not in NOT_IN_V2}
+    converted = {key: value for key, value in schema.items() if key not in NOT_IN_V2}
     if _is_open(schema):
-        kept = {key: value for key, value in kept.items() if key not in NESTED_KEYWORDS}
+        converted = {key: value for key, value in converted.items() if key not in NESTED_KEYWORDS}
         if schema.get("nullable") or schema.get("type") in ("object", "array"):
-            kept.pop("type", None)
-    if "required" in kept:  # to kubectl a null is a field that is missing
-        places, others = schema.get("properties", {}), schema.get("additionalProperties")
-        other = others if isinstance(others, dict) else {}
-        kept["required"] = [name for name in kept["required"] if not places.get(name, other).get("nullable")]
-        if not kept["required"]:
-            del kept["required"]
-    return kept
+            converted.pop("type", None)
+    if "required" in converted:  # kubectl treats null as a missing field
+        properties, additional = schema.get("properties", {}), schema.get("additionalProperties")
+        fallback = additional if isinstance(additional, dict) else {}
+        converted["required"] = [
+            name for name in converted["required"] if not properties.get(name, fallback).get("nullable")
+        ]
+        if not converted["required"]:
+            del converted["required"]
+    return converted
 
 
 def _is_open(schema: Mapping[str, Any]) -> bool:
@@ -213,14 +221,14 @@ def _is_open(schema: Mapping[str, Any]) -> bool:
 
 
 def definition_name(resource: Resource) -> str:
-    """The definition of a kind: as published, or made of its reversed group."""
+    """Return the name of a kind's definition. A custom kind's name starts with its reversed group."""
     if resource.openapi is None:
         return resource.definition or schemas.published().definition_of(resource.group, resource.version, resource.kind)
     return ".".join([*reversed(resource.group.split(".")), resource.version, resource.kind])
 
 
 def component_schemas(resource: Resource) -> bytes:
-    """The components/schemas of an OpenAPI 3.0 document, as JSON, as far as one kind refers to them."""
+    """Return the OpenAPI 3.0 `components/schemas` that one kind needs, as JSON."""
     definitions = Definitions("#/components/schemas/", v3=True)
     definitions.of(resource)
     return msgspec.json.encode(definitions.collected())

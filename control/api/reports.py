@@ -38,11 +38,11 @@ SECRETS: Final = "/core/secrets/"
 
 
 class Header(msgspec.Struct, frozen=True):
-    """What the file is, and how the cluster's members ran."""
+    """The report's format and time span, and the members' settings."""
 
     format: int
     version: str
-    since: int  # the revision that it begins after
+    since: int  # the history starts after this revision
     taken: str
     settings: Settings = Settings()
 
@@ -56,23 +56,24 @@ class Reports:
         self._version = version
 
     async def parts(self, since: str, caller: Caller) -> AsyncIterator[bytes]:
-        """The file, part by part, starting at a point in time ("": 10 minutes ago, or as long as history is kept).
-        Raises ApiError.
+        """Yield the frames of a report that starts at `since`. Raises ApiError.
+
+        By default, the report covers the last 10 minutes, or all retained history if that is shorter.
         """
         context = self._context
         require(context.authorizer, caller, Access("get", "cluster", "reports"))
-        kept: History | None = getattr(context.store, "history", None)
-        if kept is None:
+        history: History | None = getattr(context.store, "history", None)
+        if history is None:
             raise ApiError("MethodNotAllowed", "this cluster's store does not keep history: there is nothing to report")
         try:
             after = (await HistoryReader(context).at(since or DEFAULT_SINCE)).revision
         except ApiError as error:
             if since or error.reason != "Expired":
                 raise
-            after = kept.oldest - 1
+            after = history.oldest - 1
         header = Header(FORMAT, self._version, after, rfc3339(context.clock.now()), self._settings)
         yield framed(msgspec.json.encode(header))
-        chunks = kept.part(after, shown_as(context.entropy.token(32).encode(), self._prefixes()))
+        chunks = history.part(after, redactor(context.entropy.token(32).encode(), self._prefixes()))
         while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
             yield framed(chunk)
         yield framed(b"")
@@ -81,24 +82,24 @@ class Reports:
         return frozenset(resource.prefix for resource in self._context.registry.resources if not resource.virtual)
 
 
-def shown_as(salt: bytes, objects: frozenset[str]) -> Callable[[str, bytes], bytes]:
-    """How the values of keys appear in a report. `objects` are the key prefixes of objects; the salt is not kept."""
+def redactor(salt: bytes, object_prefixes: frozenset[str]) -> Callable[[str, bytes], bytes]:
+    """Return a function that redacts a stored value for a report. The salt is not written to the report."""
 
-    def shown(key: str, value: bytes) -> bytes:
-        if "/".join(key.split("/", 3)[:3]) + "/" not in objects:
+    def redact(key: str, value: bytes) -> bytes:
+        if "/".join(key.split("/", 3)[:3]) + "/" not in object_prefixes:
             return b""
         if not key.startswith(SECRETS) or not value or is_encrypted(value):
             return value
         document = registry.decode_stored(value)
         for field in ("data", "stringData"):
             if document.get(field):
-                document[field] = {name: _mark(salt, secret) for name, secret in document[field].items()}
+                document[field] = {name: _marker(salt, secret) for name, secret in document[field].items()}
         document["metadata"].get("annotations", {}).pop(LAST_APPLIED, None)
         return msgspec.json.encode(document)
 
-    return shown
+    return redact
 
 
-def _mark(salt: bytes, secret: Any) -> str:
+def _marker(salt: bytes, secret: Any) -> str:
     mark = hmac.digest(salt, str(secret).encode(), "sha256").hex()[:12]
     return base64.b64encode(f"redacted {mark}".encode()).decode()

@@ -29,13 +29,14 @@ METHODS: Final = {  # the verb by which a stream or a remote path is authorised
     "PATCH": "patch",
     "DELETE": "delete",
 }
-KEPT_LENGTH: Final = 256  # longer paths are not cached: untrusted clients could fill the memory with them
+MAX_CACHED_PATH_LENGTH: Final = 256  # longer paths are not cached: untrusted clients could fill the memory with them
 NAMESPACE_SUBRESOURCES: Final = ("status", "finalize")
 
 
 class Target(NamedTuple):
-    """A request's object or collection (`name` empty); `path`: what follows the subresource, as in
-    pods/NAME/proxy/….
+    """The object that a request addresses, or the collection if `name` is empty.
+
+    `path` is the part after the subresource, as in pods/NAME/proxy/….
     """
 
     resource: Resource
@@ -47,7 +48,7 @@ class Target(NamedTuple):
 
 
 class RequestInfo(NamedTuple):
-    """What a path says, before it is known which kinds there are."""
+    """The parts of a resource path, before the resource is looked up in the registry."""
 
     group: str
     version: str
@@ -60,8 +61,7 @@ class RequestInfo(NamedTuple):
 
 
 def request_info(path: str) -> RequestInfo | None:
-    """The resource location that a path (as sent, percent-encoded, without the query) addresses; None: it is a
-    non-resource path.
+    """Parse a percent-encoded path without its query. Return None for a non-resource path.
 
     Raises ApiError 400 for a name with a slash in it, which would address another key in the store.
 
@@ -74,10 +74,10 @@ def request_info(path: str) -> RequestInfo | None:
     >>> request_info("/apis/apps/v1") is None
     True
     """
-    return _kept(path) if len(path) <= KEPT_LENGTH else _place(path)
+    return _parse_cached(path) if len(path) <= MAX_CACHED_PATH_LENGTH else _parse(path)
 
 
-def _place(path: str) -> RequestInfo | None:
+def _parse(path: str) -> RequestInfo | None:
     parts = path.split("/")  # "", "api", "v1", …
     if len(parts) < 4 or parts[0]:
         return None
@@ -112,7 +112,7 @@ def _place(path: str) -> RequestInfo | None:
     )
 
 
-_kept = lru_cache(maxsize=1024)(_place)  # clients create and list in few places
+_parse_cached = lru_cache(maxsize=1024)(_parse)  # most creates and lists use the same few paths
 
 
 def _at(parts: list[str], index: int) -> str:
@@ -123,9 +123,9 @@ def _rest(parts: list[str]) -> str:
     return "/".join(parts[3:])
 
 
-def _checked(found: RequestInfo, parts: list[str]) -> RequestInfo | None:
-    """An empty part in the middle addresses nothing."""
-    return found if all(parts[:3]) else None
+def _checked(info: RequestInfo, parts: list[str]) -> RequestInfo | None:
+    """Return `info`, or None if the path has an empty segment in place of a resource, name or subresource."""
+    return info if all(parts[:3]) else None
 
 
 def is_plain(path: str) -> bool:

@@ -22,64 +22,66 @@ WAIT_MAX_S: Final = 20
 
 
 class SchedulingHandlers:
-    """`Scheduling`, as `(request, caller) -> response`. `offers`: the scheduler's while this member leads, else None."""
+    """`Scheduling`, as `(request, caller) -> response`. `offers` returns None unless this member leads."""
 
     def __init__(self, context: ApiContext, handlers: Handlers, offers: Callable[[], Offers | None]) -> None:
         self._context = context
         self._handlers = handlers
         self._offers = offers
 
-    def _present(self) -> Offers:
-        found = self._offers() if self._context.leadership.is_self else None
-        if found is None:
+    def _leader_offers(self) -> Offers:
+        offers = self._offers() if self._context.leadership.is_self else None
+        if offers is None:
             raise no_leader(self._context.leadership.leader)
-        return found
+        return offers
 
     async def offers(self, request: scheduling_pb2.OffersRequest, caller: Caller) -> scheduling_pb2.OffersResponse:
-        """Pods that wait, and room."""
+        """Return a scheduler's pending pods and the nodes' free capacity."""
         context = self._context
         pods, nodes = context.registry.find(kind="Pod"), context.registry.find(kind="Node")
         context.require(caller, "list", pods)
         context.require(caller, "list", nodes)
         if not request.scheduler_name:
             raise bad_request("specify the scheduler's name, as used in the pods' spec.schedulerName")
-        offers = self._present()
+        offers = self._leader_offers()
         response = scheduling_pb2.OffersResponse()
-        for one in await offers.waiting(request.scheduler_name, min(max(request.wait_seconds, 0), WAIT_MAX_S)):
-            kv = context.store.peek(pods.key(one.pod.namespace, one.pod.name))
+        for pending in await offers.waiting(request.scheduler_name, min(max(request.wait_seconds, 0), WAIT_MAX_S)):
+            kv = context.store.peek(pods.key(pending.pod.namespace, pending.pod.name))
             if kv is not None:
-                response.pods.add(pod=object_of_kv(pods, kv), nodes=one.nodes, refused=one.refused)
+                response.pods.add(pod=object_of_kv(pods, kv), nodes=pending.nodes, refused=pending.refused)
         for node, free, labels, unschedulable in offers.free():
             response.offers.add(node=node, free=free, labels=labels, unschedulable=unschedulable)
         return response
 
     async def bind(self, request: scheduling_pb2.BindRequest, caller: Caller) -> scheduling_pb2.BindResponse:
-        """Book, then bind."""
+        """Reserve capacity for the placements, then write their bindings."""
         placements = request.placements
         if len(placements) > BATCH_LIMIT:
             raise bad_request(f"at most {BATCH_LIMIT} pods can be bound in one request, not {len(placements)}")
         pods = self._context.registry.find(kind="Pod")
-        for one in placements:
-            self._context.require(caller, "create", pods, one.namespace, one.name, "binding")
-        offers = self._present()
-        wanted = [(one.namespace, one.name, one.uid, one.node) for one in placements]
-        refused = offers.book(wanted, together=request.together)
-        booked = [number for number, why in enumerate(refused) if not why]
+        for placement in placements:
+            self._context.require(caller, "create", pods, placement.namespace, placement.name, "binding")
+        offers = self._leader_offers()
+        reservations = [
+            (placement.namespace, placement.name, placement.uid, placement.node) for placement in placements
+        ]
+        refusals = offers.book(reservations, together=request.together)
+        booked = [position for position, reason in enumerate(refusals) if not reason]
         try:
-            for number, error in zip(
+            for position, error in zip(
                 booked,
                 await self._write(
-                    [_binding(placements[number]) for number in booked], caller, together=request.together
+                    [_binding(placements[position]) for position in booked], caller, together=request.together
                 ),
                 strict=True,
             ):
-                refused[number] = error
+                refusals[position] = error
         finally:
-            offers.release(wanted[number][2] for number in booked if refused[number])
-        return scheduling_pb2.BindResponse(refused=refused)
+            offers.release(reservations[position][2] for position in booked if refusals[position])
+        return scheduling_pb2.BindResponse(refused=refusals)
 
     async def _write(self, bindings: list[objects_pb2.CreateRequest], caller: Caller, *, together: bool) -> list[str]:
-        """Write the bindings; return the reason why each was refused, or an empty one."""
+        """Write the bindings. Return each binding's error message, or "" if it succeeded."""
         if not bindings:
             return []
         if together:
@@ -88,21 +90,23 @@ class SchedulingHandlers:
             except ApiError as error:
                 return [error.message] * len(bindings)
             return [""] * len(bindings)
-        batch = objects_pb2.BatchRequest(writes=[objects_pb2.BatchRequest.Write(create=one) for one in bindings])
-        answer = await self._handlers.batch(batch, caller)
-        return [result.error.message if result.HasField("error") else "" for result in answer.results]
+        batch = objects_pb2.BatchRequest(
+            writes=[objects_pb2.BatchRequest.Write(create=binding) for binding in bindings]
+        )
+        response = await self._handlers.batch(batch, caller)
+        return [result.error.message if result.HasField("error") else "" for result in response.results]
 
 
-def _binding(one: scheduling_pb2.BindRequest.Placement) -> objects_pb2.CreateRequest:
+def _binding(placement: scheduling_pb2.BindRequest.Placement) -> objects_pb2.CreateRequest:
     document = {
         "apiVersion": "v1",
         "kind": "Binding",
-        "metadata": {"name": one.name, "namespace": one.namespace, "uid": one.uid},
-        "target": {"apiVersion": "v1", "kind": "Node", "name": one.node},
+        "metadata": {"name": placement.name, "namespace": placement.namespace, "uid": placement.uid},
+        "target": {"apiVersion": "v1", "kind": "Node", "name": placement.node},
     }
     return objects_pb2.CreateRequest(
         object=objects_pb2.Object(json=json.dumps(document).encode()),
-        namespace=one.namespace,
-        name=one.name,
+        namespace=placement.namespace,
+        name=placement.name,
         subresource="binding",
     )

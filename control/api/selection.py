@@ -1,4 +1,4 @@
-"""Label and field selectors over stored bytes: only what a selector asks about is decoded."""
+"""Label and field selectors over stored bytes: objects are decoded only as far as a selector needs."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ class _Labelled(msgspec.Struct, gc=False):
 
 
 _labelled = msgspec.json.Decoder(_Labelled)
-# Watchers with selectors of their own, one for each node say, all look at the same few documents.
+# Cached because many watches with different selectors, such as one for each node, decode the same few documents.
 _document = lru_cache(maxsize=8)(msgspec.json.decode)
 
 
 class Selection:
-    """What a list or a watch asks for, of one resource.
+    """The label and field selectors of a list or a watch.
 
     Attributes:
         name, namespace: the one name and namespace that the field selector requires; empty: any.
@@ -53,10 +53,10 @@ class Selection:
             fields.check(resource, parsed)
         self.fields = parsed
         self._resource = resource
-        equal = parsed.equalities()
-        self.name = equal.get(NAME, "")
-        self.namespace = equal.get(NAMESPACE, "")
-        # Requirements that the key answers need no document.
+        equalities = parsed.equalities()
+        self.name = equalities.get(NAME, "")
+        self.namespace = equalities.get(NAMESPACE, "")
+        # The name and namespace are in the store key, so matching them needs no decoding.
         self._by_key = tuple(r for r in parsed.requirements if r.key in (NAME, NAMESPACE))
         self._by_document = tuple(r for r in parsed.requirements if r.key not in (NAME, NAMESPACE))
 
@@ -64,15 +64,15 @@ class Selection:
         return bool(self.labels) or bool(self.fields)
 
     def matches(self, key: str, value: bytes) -> bool:
-        """Whether the object with these stored bytes is asked for."""
+        """Return whether a stored object matches the selectors."""
         if self._by_key:
             namespace, _, name = key[len(self._resource.prefix) :].rpartition("/")
-            place = {NAME: name, NAMESPACE: namespace}
-            if not all(requirement.matches(place) for requirement in self._by_key):
+            key_fields = {NAME: name, NAMESPACE: namespace}
+            if not all(requirement.matches(key_fields) for requirement in self._by_key):
                 return False
         if self._by_document:
-            found: dict[str, Any] = fields.extract(self._resource, _document(value))
-            if not all(requirement.matches(found) for requirement in self._by_document):
+            field_values: dict[str, Any] = fields.extract(self._resource, _document(value))
+            if not all(requirement.matches(field_values) for requirement in self._by_document):
                 return False
         return not self.labels or self.labels.matches(_labelled.decode(value).metadata.labels)
 
@@ -81,15 +81,15 @@ class Selection:
         return len(self.labels.requirements) + len(self.fields.requirements) == 1
 
     def index_term(self) -> tuple[IndexName, str] | None:
-        """The index and value that answer one of the requirements, the narrowest known; None: no index does."""
+        """Return the most selective index and value that can serve one of the requirements, or None."""
         if not self._resource.served_as_stored:
-            return None  # indexes know what is stored
+            return None  # indexes cover only the stored version
         if self.name:
             return "name", self.name
-        equal = self.fields.equalities()
+        equalities = self.fields.equalities()
         for path, index in INDEXED.get(self._resource.qualified, {}).items():
-            if equal.get(path):
-                return index, equal[path]
+            if equalities.get(path):
+                return index, equalities[path]
         for key, value in self.labels.equalities().items():
             return "label", f"{key}={value}"
         for requirement in self.labels.requirements:

@@ -1,13 +1,12 @@
-"""Simulations of this cluster, each in a process of its own (`control.simulation.process`): so that the member goes on
-meanwhile, however long one computes, and lives on when one fails.
+"""Runs each simulation in its own process (`control.simulation.process`), so that it cannot block or crash the member.
 
-A caller gets a copy of the state that this member has applied, read in slices, and then asks the process question by
-question. Time, memory and how many there are at once are bounded; a process that exceeds a limit is ended, and its
+The process gets a copy of the state that this member has applied, and then handles the caller's requests one at a time.
+Time, memory and the number of concurrent simulations are limited. A process that exceeds a limit is killed, and its
 caller gets the reason.
 
-What goes to the process, and comes back, are frames (`steersman.frames`). First `Start`, as JSON; then
-the chunks of a snapshot (`control.store.snapshot`) and an empty frame; then requests, each of which is answered by a response.
-A simulation of an undo takes no requests: it answers the snapshot with an `UndoForecast`.
+The member and the process exchange frames (`steersman.frames`). First `Start`, as JSON; then the chunks of a snapshot
+(`control.store.snapshot`) and an empty frame; then requests, each of which is answered by a response. A simulation of
+an undo takes no requests: it answers the snapshot with an `UndoForecast`.
 """
 
 from __future__ import annotations
@@ -39,9 +38,9 @@ from steersman.v1 import simulation_pb2 as pb
 HANDOVER_S: Final = 0.5  # a client's next simulation can arrive before the cancellation of its previous one
 RESPONSE_TIMEOUT_S: Final = 60.0  # for one answer
 LIFETIME_S: Final = 300.0  # for all answers together, including the caller's own pauses
-CPU_LIMIT_S: Final = 120  # that a process may compute
-MEMORY: Final = 1 << 30  # bytes that it may take, and
-MEMORY_PER_BYTE: Final = 12  # so many times what is stored: views, indexes and a second state beside the copy
+CPU_LIMIT_S: Final = 120  # CPU time of one process
+MEMORY: Final = 1 << 30  # a process's base memory limit, in bytes
+MEMORY_PER_BYTE: Final = 12  # extra memory for each stored byte: the copy, its views and indexes, and a second state
 PAGE: Final = 1_000  # objects read in one turn of the event loop: about a millisecond
 
 
@@ -56,7 +55,7 @@ class Settings(msgspec.Struct, frozen=True):
 
 
 class Start(msgspec.Struct, frozen=True):
-    """What a simulation begins with, beside the state."""
+    """A simulation's parameters, which are sent before the state."""
 
     caller: Caller
     now: dt.datetime
@@ -65,7 +64,7 @@ class Start(msgspec.Struct, frozen=True):
     seed: int = 1
     processor_s: int = CPU_LIMIT_S
     memory: int = MEMORY
-    nodes: int = 0  # that a cluster without any state begins with
+    nodes: int = 0  # the number of nodes to create if there is no state
     trusted_policies: bool = False  # see `PythonPolicies.trusted`
     undo: tuple[Inverse, ...] = ()  # the plan to try
 
@@ -95,7 +94,7 @@ class Simulations:
         """Answer a caller's requests until `receive` returns None. Raises ApiError."""
         async with self._session(caller) as (process, _):
             while (request := await receive()) is not None:
-                answer = await self._bounded(process, process.ask, request.SerializeToString())
+                answer = await self._call_with_timeout(process, process.ask, request.SerializeToString())
                 await send(pb.SimulationResponse.FromString(answer))
 
     async def forecast_undo(self, caller: Caller, plan: Sequence[Inverse], timeout_s: float) -> UndoForecast:
@@ -116,7 +115,7 @@ class Simulations:
 
     @asynccontextmanager
     async def _session(self, caller: Caller, undo: Sequence[Inverse] = ()) -> AsyncIterator[tuple[_Process, bytes]]:
-        """A process that has loaded a copy of the state, and its first answer. Raises ApiError."""
+        """Start a process with a copy of the state, and yield it with its first response. Raises ApiError."""
         if caller.is_anonymous:
             raise ApiError("Unauthorized", "Unauthorized")
         owner = _owner(caller)
@@ -130,7 +129,7 @@ class Simulations:
                 revision, state = await self._state()
                 start = msgspec.structs.replace(self._start(caller, revision, state), undo=tuple(undo))
                 process = await self._in_thread(_Process)
-                yield process, await self._bounded(process, process.begin, start, state)
+                yield process, await self._call_with_timeout(process, process.begin, start, state)
         except TimeoutError:
             raise ApiError("Timeout", f"the simulation was stopped: it ran longer than {LIFETIME_S:g} s") from None
         finally:
@@ -139,7 +138,7 @@ class Simulations:
                 process.kill()
 
     def close(self) -> None:
-        """Let the threads end."""
+        """Shut down the worker threads."""
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     def _start(self, caller: Caller, revision: int, state: list[KeyValue]) -> Start:
@@ -155,23 +154,23 @@ class Simulations:
         )
 
     async def _state(self) -> tuple[int, list[KeyValue]]:
-        """The newest revision, and every key as of then."""
+        """Return the newest revision and all keys at that revision."""
         store = self._context.store
-        found: list[KeyValue] = []
+        kvs: list[KeyValue] = []
         try:
             revision = await self._context.barrier.wait()
             more = True
             while more:
-                page = await store.range("", revision=revision, limit=PAGE, after=found[-1].key if found else "")
-                found += page.kvs
+                page = await store.range("", revision=revision, limit=PAGE, after=kvs[-1].key if kvs else "")
+                kvs += page.kvs
                 more = page.more
                 await asyncio.sleep(0)
         except StoreError as error:
             raise from_store(error) from None
-        return revision, found
+        return revision, kvs
 
-    async def _bounded(self, process: _Process, ask: Callable[..., bytes], *arguments: Any) -> bytes:
-        """An answer of the process, which is ended when it takes too long. Raises ApiError."""
+    async def _call_with_timeout(self, process: _Process, ask: Callable[..., bytes], *arguments: Any) -> bytes:
+        """Wait for the process's response, and kill the process if it takes too long. Raises ApiError."""
         try:
             async with asyncio.timeout(RESPONSE_TIMEOUT_S):
                 return await self._in_thread(ask, *arguments)
@@ -181,14 +180,14 @@ class Simulations:
                 "Timeout", f"the simulation was stopped: it did not respond within {RESPONSE_TIMEOUT_S:g} s"
             ) from None
         except (OSError, EOFError):
-            raise ApiError("InternalError", f"the simulation exited: {process.end()}") from None
+            raise ApiError("InternalError", f"the simulation exited: {process.exit_reason()}") from None
 
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
 
 def _owner(caller: Caller) -> str:
-    """Whose simulation it is. A namespace's service accounts count as one owner, because its users can create more."""
+    """Return the slot's owner. A namespace's service accounts count as one owner, because its users can create more."""
     if caller.user.startswith(ACCOUNT_PREFIX):
         return f"the service accounts of namespace {caller.user.removeprefix(ACCOUNT_PREFIX).partition(':')[0]}"
     return f"user {caller.user}"
@@ -203,7 +202,7 @@ class _Process:
         )
 
     def begin(self, start: Start, state: list[KeyValue]) -> bytes:
-        """Hand over what it begins with. Raises OSError, EOFError."""
+        """Send the parameters and the state, and return the first response. Raises OSError, EOFError."""
         stream = self._stdin
         write_frame(stream, msgspec.json.encode(start))
         for chunk in chunks_of(state, start.revision, start.now):
@@ -213,13 +212,13 @@ class _Process:
         return read_frame(self._stdout)
 
     def ask(self, request: bytes) -> bytes:
-        """One answer. Raises OSError, EOFError."""
+        """Send a request and return its response. Raises OSError, EOFError."""
         write_frame(self._stdin, request)
         self._stdin.flush()
         return read_frame(self._stdout)
 
-    def end(self) -> str:
-        """Why it ended."""
+    def exit_reason(self) -> str:
+        """Describe why the process exited."""
         with suppress(subprocess.TimeoutExpired):
             code = self._process.wait(5)
             if code == OUT_OF_MEMORY:
@@ -250,7 +249,7 @@ OUT_OF_MEMORY: Final = 77  # exit code
 
 
 def chunks_of(state: list[KeyValue], revision: int, now: dt.datetime) -> Iterator[bytes]:
-    """Keys as a snapshot without history."""
+    """Encode keys as a snapshot without history."""
     time = int(now.timestamp() * 1000)
     records = ((kv.key, kv.value, kv.create_revision, kv.mod_revision, False, "", 0, time) for kv in state)
     return snapshot.write(snapshot.Header(revision, revision, time, len(state), 0), records)

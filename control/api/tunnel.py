@@ -37,7 +37,7 @@ class Pump:
 
     async def run(self, sock: socket.socket) -> None:
         reader, writer = await asyncio.open_connection(sock=sock)
-        up = asyncio.create_task(self._up(reader))
+        sender = asyncio.create_task(self._send_input(reader))
         head = b""
         try:
             while (frame := await self._duplex.receive()) is not None:
@@ -63,12 +63,12 @@ class Pump:
             # Before any await, which can be cancelled. If the garbage collector gets an open uvloop transport, both the
             # socket and libuv close the descriptor, which by the second time may belong to another connection.
             writer.close()
-            up.cancel()
-            await asyncio.gather(up, return_exceptions=True)
+            sender.cancel()
+            await asyncio.gather(sender, return_exceptions=True)
             with suppress(ConnectionError):
                 await writer.wait_closed()
 
-    async def _up(self, reader: asyncio.StreamReader) -> None:
+    async def _send_input(self, reader: asyncio.StreamReader) -> None:
         while data := await reader.read(FRAME_BYTES):
             await self._duplex.send(StreamFrame(stdin=data))
         await self._duplex.send(StreamFrame(close_stdin=True))
@@ -78,7 +78,7 @@ class Connector(aiohttp.BaseConnector):
     """A connector that always returns the same single connection."""
 
     def __init__(self, sock: socket.socket, tls: ssl.SSLContext | None, host: str = "pod") -> None:
-        """`host`: the name that the other side's certificate must have, where it is checked."""
+        """`host` is the name that the server's certificate must have, if it is verified."""
         super().__init__(force_close=True)
         self._sock = sock
         self._tls = tls

@@ -8,7 +8,7 @@ request was authenticated and authorized, its body parsed and, for a virtual res
 what they return is the response's document. A refusal is an ApiError.
 """
 
-# ruff: noqa: ARG002 - the default of each method takes what its overrides use
+# ruff: noqa: ARG002 - the default methods have the signatures that their overrides need
 
 from __future__ import annotations
 
@@ -28,20 +28,20 @@ class Virtual(Protocol):
     """One virtual resource. Subclass it and override what is supported: each method refuses until it is overridden."""
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """Answer a posted document; `document` is the callee's to change."""
+        """Return the response to a posted document. The method may modify `document`."""
         not_supported("create")
 
     async def get(self, namespace: str, name: str, caller: Caller) -> Document:
-        """Read one. Raises ApiError NotFound."""
+        """Read one object. Raises ApiError NotFound."""
         not_supported("get")
 
     async def list(self, namespace: str, caller: Caller, selector: Selection) -> list[Document]:
-        """Read those that the selector asks for (`selected` filters by labels and names)."""
+        """List the objects that match the selector. `selected` can do the filtering."""
         not_supported("list")
 
 
 class SubresourceAction(Protocol):
-    """What posting to a subresource does."""
+    """Handles posts to a subresource."""
 
     async def act(
         self,
@@ -61,7 +61,7 @@ Actions = Mapping[tuple[str, str], SubresourceAction]
 
 
 def selected(documents: list[Document], resource: Resource, selector: Selection) -> list[Document]:
-    """Those that match, by labels and by fields."""
+    """Return the documents that match the label and field selectors."""
     return [
         document
         for document in documents

@@ -1,8 +1,8 @@
-"""ComponentStatus: whether the parts of the control plane are healthy, found out when it is read.
+"""ComponentStatus: the health of the control plane's components, checked on each read.
 
-The scheduler and the controllers run in the leading member, so they are healthy when there is a leader. The store
-(named as Kubernetes names its own) is healthy when it confirms a read in time. Deprecated in Kubernetes since 1.19, and
-still what `kubectl get cs` shows.
+The scheduler and the controllers run on the leader, so they are healthy when there is a leader. The store, listed as
+`etcd-0`, is healthy when it confirms a read in time. Kubernetes deprecated this API in 1.19, but `kubectl get cs` still
+uses it.
 """
 
 from __future__ import annotations
@@ -19,33 +19,33 @@ from control.registry.kinds.events import COMPONENT_STATUSES
 from control.store.interface import StoreError
 from steersman.errors import not_found
 
-WAIT_S: Final = 2.0  # for a linearizable read: well above an election, below a client's patience
+WAIT_S: Final = 2.0  # for a linearizable read: well above an election's duration, and below clients' timeouts
 
 Document = dict[str, Any]
 
 
 class ComponentStatuses(Virtual):
-    """Answers for `componentstatuses`."""
+    """Serves `componentstatuses`."""
 
     def __init__(self, context: ApiContext) -> None:
         self._context = context
 
     async def get(self, namespace: str, name: str, caller: Caller) -> Document:  # noqa: ARG002
-        """Read one. Raises ApiError NotFound."""
+        """Return one component's status. Raises ApiError NotFound."""
         for document in await self._all():
             if document["metadata"]["name"] == name:
                 return document
         raise not_found(COMPONENT_STATUSES.plural, name)
 
     async def list(self, namespace: str, caller: Caller, selector: Selection) -> list[Document]:  # noqa: ARG002
-        """Read all."""
+        """List the statuses that match the selector."""
         return selected([*await self._all()], COMPONENT_STATUSES, selector)
 
     async def _all(self) -> Sequence[Document]:
-        led = "" if self._context.leadership.leader else "there is no leader"
+        leader_problem = "" if self._context.leadership.leader else "there is no leader"
         return [
-            _status("scheduler", led),
-            _status("controller-manager", led),
+            _status("scheduler", leader_problem),
+            _status("controller-manager", leader_problem),
             _status("etcd-0", await self._store_problem()),
         ]
 

@@ -1,15 +1,15 @@
 """The encryption keys of a running cluster: read from files, used once every member has them, rotated and dropped.
 
-Mechanism. Each member reads its key file every few seconds (`KeyRotation`) and reports, through the log, which keys it
-holds and which its disk needs. It encrypts with the first key in its file *that every member holds*, so that a new key
-may be put on the members one after the other and no member ever meets a value it cannot decrypt. A request to rotate is
-a write to the log: every member sees it, also one that was away, writes a snapshot with the present key, and removes
-the log before it. What a disk needs is not calculated but looked up: the data folder is searched for each key's id. On
-an external etcd the leader rewrites the values instead, and etcd is what is searched
-(`control/store/etcd/maintenance.py`).
+Each member reads its key file every few seconds (`KeyRotation`) and reports, through the log, which keys it holds and
+which its disk needs. It encrypts with the first key in its file *that every member holds*, so that a new key may be put
+on the members one after the other and no member ever meets a value it cannot decrypt. A request to rotate is a write to
+the log: every member sees it, even one that was unavailable, writes a snapshot with the current key, and removes the
+log before it. A member finds out which keys its disk needs by searching the data directory for each key's ID. On an
+external etcd the leader rewrites the values instead, and etcd is searched (`control/store/etcd/maintenance.py`).
 
-Failure. A file that goes missing or is damaged while the member runs changes nothing but the reported `problem`. A
-member that cannot write its snapshot tries again at the next check. A rotation is done when every member has said so.
+A key file that goes missing or is damaged while the member runs changes nothing but the reported `problem`. A member
+that cannot write its snapshot tries again at the next check. A rotation is done when every member has reported
+completion.
 """
 
 from __future__ import annotations
@@ -35,11 +35,12 @@ from steersman.v1 import encryption_pb2 as pb
 
 log = logging.getLogger("control.encryption")
 
-# Between checks of the key file and for requests: a new key is in use a few seconds after the last member has it.
+# The interval for checking the key file and rotation requests. A new key is in use a few seconds after the last member
+# has it.
 LOOK_EVERY_S: Final = 3.0
-SCAN_SHARE = 0.01  # share of the time spent searching, at most: a large disk is searched less often
+SCAN_SHARE = 0.01  # the largest share of time spent searching, so a large disk is searched less often
 SCAN_EVERY_S: Final = 60.0  # between searches of the data folder while several keys are held; each reads all of it
-PURGE_ATTEMPTS: Final = 3  # in a row; entries that were on their way during the first are gone with the second
+PURGE_ATTEMPTS: Final = 3  # the second purge removes the entries that were in flight during the first
 ROTATION_KEY: Final = "/bootstrap/encryption/rotation"
 REPORTS_PREFIX: Final = "/bootstrap/encryption/members/"
 
@@ -58,7 +59,7 @@ _report = msgspec.json.Decoder(Report)
 
 
 class Raft(Protocol):
-    """What rotation needs of Raft."""
+    """The part of Raft that key rotation uses."""
 
     def status(self) -> RaftStatus: ...
     async def purge(self) -> None: ...
@@ -71,30 +72,30 @@ class KeyStore(Store, Protocol):
 
 
 async def reports_in(store: Store, members: Sequence[str]) -> dict[str, Report]:
-    """The reports of the current members."""
-    found = (await store.range(REPORTS_PREFIX)).kvs
-    reports = {kv.key.removeprefix(REPORTS_PREFIX): _report.decode(kv.value) for kv in found}
+    """Return the reports of the current members."""
+    kvs = (await store.range(REPORTS_PREFIX)).kvs
+    reports = {kv.key.removeprefix(REPORTS_PREFIX): _report.decode(kv.value) for kv in kvs}
     return {name: reports[name] for name in members if name in reports}
 
 
 def in_use(keys: Sequence[EncryptionKey], others: Sequence[Report]) -> list[EncryptionKey]:
-    """The keys of a file in the order of their use: first the first that all others hold too, then the rest."""
+    """Order keys for use. The first key that all other members also hold moves to the front, and is used to encrypt."""
     common = [key for key in keys if all(key.id in other.keys for other in others)]
     first = common[0] if common else keys[0]
     return [first, *(key for key in keys if key is not first)]
 
 
 def droppable(reports: Sequence[Report]) -> list[str]:
-    """The keys that some member holds and none needs."""
-    needed = {identity for report in reports for identity in (*report.keys[:1], report.seals_with, *report.on_disk)}
-    return sorted({identity for report in reports for identity in report.keys} - needed)
+    """Return the IDs of the keys that some member holds and no member needs."""
+    needed = {key_id for report in reports for key_id in (*report.keys[:1], report.seals_with, *report.on_disk)}
+    return sorted({key_id for report in reports for key_id in report.keys} - needed)
 
 
 class KeyRotation:
     """One member's part in key rotation.
 
     Args:
-        search: which of some keys the disk needs; raises OSError, StoreError.
+        search: returns the given key IDs that the data on disk needs; raises OSError, StoreError.
         read: the keys in the file; raises CertificateError. Not called by a member that has nothing to encrypt and no
             file.
         send_report: carries this member's report to the leader.
@@ -131,7 +132,7 @@ class KeyRotation:
         """Read the key file, carry out a requested rotation, and report any change."""
         members = [member.name for member in self._raft.status().members]
         reports = await reports_in(self._store, members)
-        mine = reports.pop(self._name, Report())
+        last_report = reports.pop(self._name, Report())
         problem = ""
         try:
             keys = self._read()
@@ -146,15 +147,15 @@ class KeyRotation:
             if seals_with != self._report.seals_with:
                 self._scanned = -SCAN_EVERY_S
             self._store.rekey(order)
-        rewritten = max(mine.rewritten, self._report.rewritten)
+        rewritten = max(last_report.rewritten, self._report.rewritten)
         self._report = Report(tuple(key.id for key in keys), seals_with, self._report.on_disk, rewritten, problem)
-        await self._fulfil()
+        await self._rewrite_if_requested()
         if self._clock.monotonic() - self._scanned >= SCAN_EVERY_S:
             await self._scan()
-        if self._report != mine:
+        if self._report != last_report:
             await self._send_report(pb.ReportEncryptionRequest(member=message_of(self._name, self._report)))
 
-    async def _fulfil(self) -> None:
+    async def _rewrite_if_requested(self) -> None:
         """Rewrite the data on disk if that was requested since the last time."""
         rotation = await self._store.get(ROTATION_KEY)
         report = self._report
@@ -178,20 +179,20 @@ class KeyRotation:
 
     async def _scan(self) -> None:
         self._scanned = self._clock.monotonic()
-        found = await self._search(self._report.keys)
+        on_disk = await self._search(self._report.keys)
         self._scanned += max((self._clock.monotonic() - self._scanned) / SCAN_SHARE - SCAN_EVERY_S, 0.0)
-        self._report = msgspec.structs.replace(self._report, on_disk=tuple(sorted(found)))
+        self._report = msgspec.structs.replace(self._report, on_disk=tuple(sorted(on_disk)))
 
 
 class EncryptionHandlers:
-    """The service `Encryption`, as `(request, caller) -> response`; the leader's."""
+    """The service `Encryption`, as `(request, caller) -> response`. It runs on the leader."""
 
     def __init__(self, context: ApiContext, raft: Raft) -> None:
         self._context = context
         self._raft = raft
 
     async def status(self, _request: pb.EncryptionStatusRequest, caller: Caller) -> pb.EncryptionStatusResponse:
-        """Who holds which keys, and how far a rotation is."""
+        """Return each member's keys and the progress of the rotation."""
         require(self._context.authorizer, caller, Access("get", "cluster", "encryption"))
         return await self._status()
 
@@ -202,17 +203,17 @@ class EncryptionHandlers:
         require(self._context.authorizer, caller, Access("update", "cluster", "encryption"))
         self._require_leader()
         status = await self._status()
-        wanted = {tuple(member.keys[:1]) for member in status.members}
-        if len(wanted) != 1 or wanted == {()}:
-            first = ", ".join(
+        active_keys = {tuple(member.keys[:1]) for member in status.members}
+        if len(active_keys) != 1 or active_keys == {()}:
+            summary = ", ".join(
                 f"{member.name}: {member.keys[0] if member.keys else 'none'}" for member in status.members
             )
             raise bad_request(
-                f"the members have different active encryption keys ({first}): copy encryption-keys.json to every "
+                f"the members have different active encryption keys ({summary}): copy encryption-keys.json to every "
                 "member's --pki-dir and wait a few seconds"
             )
         try:
-            value = msgspec.json.encode({"key": next(iter(wanted))[0]})
+            value = msgspec.json.encode({"key": next(iter(active_keys))[0]})
             await self._context.store.commit([Txn((Put(ROTATION_KEY, value),), Cause(0, f"user:{caller.user}"))])
         except StoreError as error:
             raise from_store(error) from None
@@ -238,12 +239,12 @@ class EncryptionHandlers:
         reports = await reports_in(self._context.store, members)
         rotation = await self._context.store.get(ROTATION_KEY)
         requested = rotation.mod_revision if rotation is not None else 0
-        whole = len(reports) == len(members)
+        all_reported = len(reports) == len(members)
         return pb.EncryptionStatusResponse(
             members=[message_of(name, reports.get(name, Report())) for name in members],
             requested=requested,
-            done=whole and all(report.rewritten >= requested for report in reports.values()),
-            droppable=droppable(list(reports.values())) if whole else [],
+            done=all_reported and all(report.rewritten >= requested for report in reports.values()),
+            droppable=droppable(list(reports.values())) if all_reported else [],
         )
 
     def _require_leader(self) -> None:

@@ -30,11 +30,11 @@ _decoder = msgspec.json.Decoder(MemberAddresses)
 
 
 class Members:
-    """The address book.
+    """The addresses of all members.
 
     Args:
-        peers: asks for name -> Raft address of the members there are now.
-        grpc_port: this member's, for the guess.
+        peers: returns the current members' Raft addresses by name.
+        grpc_port: this member's gRPC port, used to guess addresses that have not been announced.
     """
 
     def __init__(self, store: Store, peers: Callable[[], Mapping[str, str]], grpc_port: int) -> None:
@@ -57,8 +57,8 @@ class Members:
         """Keep the entries current until cancelled. Raises NoLeaderError when the store stops."""
         while True:
             revision = self._store.revision
-            found = await self._store.range(PREFIX, revision=revision)
-            self.announced = {kv.key.removeprefix(PREFIX): _decoder.decode(kv.value) for kv in found.kvs}
+            listing = await self._store.range(PREFIX, revision=revision)
+            self.announced = {kv.key.removeprefix(PREFIX): _decoder.decode(kv.value) for kv in listing.kvs}
             self._notify()
             changes: Any = self._store.watch(PREFIX, revision)
             try:
@@ -72,12 +72,12 @@ class Members:
                     self._notify()
                 return
             except (TooSlowError, CompactedError):
-                continue  # missed some: read all again
+                continue  # events were missed, so reload
             finally:
                 await changes.aclose()
 
     def grpc_address(self, name: str) -> str:
-        """The gRPC address of a member; empty: not known."""
+        """Return a member's gRPC address, or "" if it is unknown."""
         announced = self.announced.get(name)
         if announced is not None:
             return announced.grpc
@@ -85,17 +85,17 @@ class Members:
         return f"{host}:{self._grpc_port}" if host else ""
 
     def grpc_addresses(self) -> list[str]:
-        """The gRPC addresses of all members, announced or guessed, in the order of their names."""
+        """Return the gRPC addresses of all members, announced or guessed, in the order of their names."""
         names = sorted({*self._peers(), *self.announced})
         return [address for name in names if (address := self.grpc_address(name))]
 
     async def write(self, name: str, addresses: MemberAddresses, actor: str) -> None:
-        """Note a member's addresses; the leader only."""
+        """Store a member's addresses. Only the leader can."""
         value = msgspec.json.encode(addresses)
         kv = await self._store.get(PREFIX + name)
         if kv is None or kv.value != value:
             await self._store.commit([Txn((Put(PREFIX + name, value),), Cause(0, actor))])
 
     async def forget(self, name: str, actor: str) -> None:
-        """Forget a member's addresses; the leader only."""
+        """Delete a member's addresses. Only the leader can."""
         await self._store.commit([Txn((Delete(PREFIX + name),), Cause(0, actor))])

@@ -10,8 +10,8 @@ is under way the answer is Unavailable, and the forwarding member tries again. A
 first and also returns Unavailable, so that the call is repeated at its successor. Repeating an addition or a promotion
 that was done changes nothing.
 
-Where the state is in an etcd, members do not vote and every change is refused with what to do instead; etcd's own
-members are shown.
+With an external etcd, members do not vote. Every change is then refused with advice on what to do instead, and the
+member list includes etcd's own members.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ ROLES = {
 
 
 class Raft(Protocol):
-    """What changing the members needs of Raft."""
+    """The part of Raft that membership changes use."""
 
     def status(self) -> RaftStatus: ...
     async def transfer_leadership(self, to: str) -> None: ...
@@ -60,18 +60,18 @@ def is_healthy(member: MemberStatus) -> bool:
 
 
 def removal_refusal(status: RaftStatus, name: str) -> str | None:
-    """Why a member must stay, as the leader of `status` sees it; None when it may go."""
+    """Return why a member must not be removed, or None if it may be. `status` is the leader's."""
     removed = _find(status, name)
     if removed is None or removed.role == "learner":
         return None
-    left = [member for member in _voters(status) if member.name != name]
-    if not left:
+    remaining = [member for member in _voters(status) if member.name != name]
+    if not remaining:
         return f"{name} is the last voter: add and promote another member first"
-    return _without_majority(left, f"without {name}")
+    return _quorum_problem(remaining, f"without {name}")
 
 
 def promotion_refusal(status: RaftStatus, name: str) -> str | None:
-    """Why a learner must not vote yet, as the leader of `status` sees it; None when it may."""
+    """Return why a learner must not be promoted yet, or None if it may be. `status` is the leader's."""
     learner = _find(status, name)
     if learner is None or learner.role != "learner":
         return None
@@ -79,18 +79,18 @@ def promotion_refusal(status: RaftStatus, name: str) -> str | None:
         return f"{name} is not connected to the leader: start it with --join, and wait until it has caught up"
     if learner.problem:
         return f"{name} reports a problem: {learner.problem}"
-    return _without_majority([*_voters(status), learner], f"with {name} voting")
+    return _quorum_problem([*_voters(status), learner], f"with {name} voting")
 
 
-def _without_majority(voters: list[MemberStatus], when: str) -> str | None:
-    need = majority(len(voters))
-    lost = [member.name for member in voters if not is_healthy(member)]
-    if len(voters) - len(lost) >= need:
+def _quorum_problem(voters: list[MemberStatus], when: str) -> str | None:
+    quorum = majority(len(voters))
+    unhealthy = [member.name for member in voters if not is_healthy(member)]
+    if len(voters) - len(unhealthy) >= quorum:
         return None
     return (
-        f"{when} the cluster would lose quorum: it would need {need} of {len(voters)} voters, but only "
-        f"{len(voters) - len(lost)} would be healthy (unhealthy: {', '.join(lost)}). No write could succeed, not even "
-        f"reverting this change. Repair or remove {lost[0]} first"
+        f"{when} the cluster would lose quorum: it would need {quorum} of {len(voters)} voters, but only "
+        f"{len(voters) - len(unhealthy)} would be healthy (unhealthy: {', '.join(unhealthy)}). No write could succeed, not even "
+        f"reverting this change. Repair or remove {unhealthy[0]} first"
     )
 
 
@@ -103,7 +103,7 @@ def _find(status: RaftStatus, name: str) -> MemberStatus | None:
 
 
 class Etcd(Protocol):
-    """What is shown of an external etcd."""
+    """Lists the members of an external etcd."""
 
     async def servers(self) -> Sequence[EtcdServer]: ...
 
@@ -112,22 +112,22 @@ class MembershipHandlers:
     """`Members`, `AddMember`, `PromoteMember`, `RemoveMember`, as `(request, caller) -> response`."""
 
     def __init__(self, context: ApiContext, raft: Raft, members: Members, etcd: Etcd | None = None) -> None:
-        self._etcd = etcd  # where the state is, unless it is in the embedded store: then `raft` refuses every change
+        self._etcd = etcd  # None with the embedded store; with an external etcd, `raft` refuses every change
         self._context = context
         self._raft = raft
         self._members = members
 
     async def members(self, _request: pb.MembersRequest, caller: Caller) -> pb.MembersResponse:
-        """Everyone, as the leader sees them."""
+        """List all members, as the leader sees them."""
         self._require(caller, "list")
-        await self._confirmed()
-        shown = self._shown()
+        await self._confirmed_status()
+        response = self._response()
         if self._etcd is not None:
             try:
-                show_etcd(shown, await self._etcd.servers())
+                show_etcd(response, await self._etcd.servers())
             except StoreError as error:
                 raise from_store(error) from None
-        return shown
+        return response
 
     async def add_member(self, request: pb.AddMemberRequest, caller: Caller) -> pb.MembersResponse:
         """Add a learner."""
@@ -137,40 +137,40 @@ class MembershipHandlers:
             check_address("the member's Raft address", request.raft_address)
         except ConfigError as error:
             raise bad_request(str(error)) from None
-        present = _find(await self._confirmed(), request.name)
-        if present is None or present.address != request.raft_address:
-            await _changed(self._raft.add_member(request.name, request.raft_address))
-        return self._shown()
+        existing = _find(await self._confirmed_status(), request.name)
+        if existing is None or existing.address != request.raft_address:
+            await _await_change(self._raft.add_member(request.name, request.raft_address))
+        return self._response()
 
     async def promote_member(self, request: pb.PromoteMemberRequest, caller: Caller) -> pb.MembersResponse:
-        """Let a learner vote."""
+        """Promote a learner to a voter."""
         self._require(caller, "update")
-        status = await self._confirmed()
+        status = await self._confirmed_status()
         if self._etcd is not None:
-            await _changed(self._raft.promote_member(request.name))
-        elif _present(status, request.name).role == "learner":
+            await _await_change(self._raft.promote_member(request.name))
+        elif _require_member(status, request.name).role == "learner":
             if refusal := promotion_refusal(status, request.name):
                 raise bad_request(refusal)
-            await _changed(self._raft.promote_member(request.name))
-        return self._shown()
+            await _await_change(self._raft.promote_member(request.name))
+        return self._response()
 
     async def remove_member(self, request: pb.RemoveMemberRequest, caller: Caller) -> pb.MembersResponse:
-        """Take a member out, and forget its addresses."""
+        """Remove a member and its addresses."""
         self._require(caller, "delete")
-        status = await self._confirmed()
-        _present(status, request.name)
+        status = await self._confirmed_status()
+        _require_member(status, request.name)
         if self._etcd is not None:
-            await _changed(self._raft.remove_member(request.name))
+            await _await_change(self._raft.remove_member(request.name))
         if refusal := removal_refusal(status, request.name):
             raise bad_request(refusal)
         if request.name == status.name:
             await self._hand_over(status)
-        await _changed(self._raft.remove_member(request.name))
+        await _await_change(self._raft.remove_member(request.name))
         try:
             await self._members.forget(request.name, f"user:{caller.user}")
         except StoreError as error:
             raise from_store(error) from None
-        return self._shown()
+        return self._response()
 
     async def _hand_over(self, status: RaftStatus) -> None:
         """Hand leadership to another member. Always raises ApiError, which reports the hand-over."""
@@ -182,11 +182,11 @@ class MembershipHandlers:
             raise unavailable(
                 f"{status.name} must transfer leadership to {successor} before it can be removed: {error}"
             ) from None
-        raise no_leader(successor)  # `forwarding` asks it
+        raise no_leader(successor)  # `forwarding` retries the call on the successor
 
-    async def _confirmed(self) -> RaftStatus:
-        """The confirmed membership: this member still leads, and no membership change can still be rolled back. Raises
-        ApiError.
+    async def _confirmed_status(self) -> RaftStatus:
+        """Return Raft's status after confirming that this member still leads, and no membership change can still be
+        rolled back. Raises ApiError.
 
         People act on "already done" and "no such member", for example by wiping a disk.
         """
@@ -204,7 +204,7 @@ class MembershipHandlers:
             raise unavailable("a membership change is in progress: try again in a moment")
         return status
 
-    def _shown(self) -> pb.MembersResponse:
+    def _response(self) -> pb.MembersResponse:
         status = self._raft.status()
         announced = self._members.announced
         voters = _voters(status)
@@ -227,11 +227,11 @@ class MembershipHandlers:
         require(self._context.authorizer, caller, Access(verb, "cluster", "members"))
 
 
-def _present(status: RaftStatus, name: str) -> MemberStatus:
-    found = _find(status, name)
-    if found is None:
+def _require_member(status: RaftStatus, name: str) -> MemberStatus:
+    member = _find(status, name)
+    if member is None:
         raise not_found("members", name)
-    return found
+    return member
 
 
 def member_message(member: MemberStatus, grpc_address: str) -> pb.Member:
@@ -247,9 +247,9 @@ def member_message(member: MemberStatus, grpc_address: str) -> pb.Member:
     )
 
 
-def show_etcd(answer: pb.MembersResponse, servers: Sequence[EtcdServer]) -> None:
+def show_etcd(response: pb.MembersResponse, servers: Sequence[EtcdServer]) -> None:
     """Add etcd's members to a response, and count the voters among them: they decide what can be written."""
-    answer.etcd.extend(
+    response.etcd.extend(
         pb.EtcdMember(
             id=server.id,
             name=server.name,
@@ -265,11 +265,11 @@ def show_etcd(answer: pb.MembersResponse, servers: Sequence[EtcdServer]) -> None
         for server in servers
     )
     voters = [server for server in servers if not server.learner]
-    answer.voters, answer.majority = len(voters), majority(len(voters))
-    answer.well = sum(server.reachable and not server.problem for server in voters)
+    response.voters, response.majority = len(voters), majority(len(voters))
+    response.well = sum(server.reachable and not server.problem for server in voters)
 
 
-async def _changed(change: Awaitable[None]) -> None:
+async def _await_change(change: Awaitable[None]) -> None:
     """Wait for a change of membership. Raises ApiError."""
     try:
         await change

@@ -23,7 +23,7 @@ from steersman.v1 import cluster_pb2
 
 
 class Raft(Protocol):
-    """What administration needs of Raft."""
+    """The part of Raft that the cluster service uses."""
 
     def status(self) -> RaftStatus: ...
     async def transfer_leadership(self, to: str) -> None: ...
@@ -52,7 +52,7 @@ class ClusterHandlers:
         self._kubernetes_version = kubernetes_version
 
     async def status(self, _request: cluster_pb2.ClusterStatusRequest, caller: Caller) -> cluster_pb2.ClusterStatus:
-        """The cluster as this member sees it."""
+        """Return the cluster as this member sees it."""
         self._require(caller, "get", "members")
         status = self._raft.status()
         announced = self._members.announced
@@ -80,7 +80,7 @@ class ClusterHandlers:
             self._require(caller, "export", "keys")
         self._require_leader()
         try:
-            made = await self._tokens.create(
+            token = await self._tokens.create(
                 ttl_s=request.ttl_seconds,
                 uses=request.uses,
                 description=request.description,
@@ -91,15 +91,17 @@ class ClusterHandlers:
             raise bad_request(str(error)) from None
         except StoreError as error:
             raise from_store(error) from None
-        return self._shown(made)
+        return self._token_message(token)
 
     async def list_join_tokens(
         self, _request: cluster_pb2.ListJoinTokensRequest, caller: Caller
     ) -> cluster_pb2.ListJoinTokensResponse:
-        """The tokens that have not expired, without their secrets."""
+        """Return the tokens that have not expired, without their secrets."""
         self._require(caller, "list", "jointokens")
         self._require_leader()
-        return cluster_pb2.ListJoinTokensResponse(tokens=[self._shown(token) for token in await self._tokens.list()])
+        return cluster_pb2.ListJoinTokensResponse(
+            tokens=[self._token_message(token) for token in await self._tokens.list()]
+        )
 
     async def revoke_join_token(
         self, request: cluster_pb2.RevokeJoinTokenRequest, caller: Caller
@@ -107,10 +109,10 @@ class ClusterHandlers:
         """Revoke a token."""
         self._require(caller, "delete", "jointokens")
         self._require_leader()
-        identity = request.id.partition(".")[0]
+        token_id = request.id.partition(".")[0]
         try:
-            if not await self._tokens.revoke(identity, f"user:{caller.user}"):
-                raise not_found("jointokens", identity)
+            if not await self._tokens.revoke(token_id, f"user:{caller.user}"):
+                raise not_found("jointokens", token_id)
         except StoreError as error:
             raise from_store(error) from None
         return cluster_pb2.RevokeJoinTokenResponse()
@@ -118,13 +120,13 @@ class ClusterHandlers:
     async def transfer_leader(
         self, request: cluster_pb2.TransferLeaderRequest, caller: Caller
     ) -> cluster_pb2.ClusterStatus:
-        """Make another member lead; returns when it does."""
+        """Transfer leadership to another member, and wait until that member leads."""
         self._require(caller, "update", "members")
         self._require_leader()
-        known = [member.name for member in self._raft.status().members]
-        if request.member not in known:
-            raise bad_request(f"{request.member!r} is not a member: choose one of {', '.join(sorted(known))}")
-        if request.member == self._context.leadership.name:  # also when a repeated call finds that the first one did it
+        names = [member.name for member in self._raft.status().members]
+        if request.member not in names:
+            raise bad_request(f"{request.member!r} is not a member: choose one of {', '.join(sorted(names))}")
+        if request.member == self._context.leadership.name:  # also after a retry of a successful transfer
             return await self.status(cluster_pb2.ClusterStatusRequest(), caller)
         try:
             await self._raft.transfer_leadership(request.member)
@@ -155,7 +157,7 @@ class ClusterHandlers:
             raise from_store(error) from None
         return cluster_pb2.AnnounceResponse()
 
-    def _shown(self, token: TokenInfo) -> cluster_pb2.JoinToken:
+    def _token_message(self, token: TokenInfo) -> cluster_pb2.JoinToken:
         return cluster_pb2.JoinToken(
             token=token.token,
             ca_hash=self._authority.hash,

@@ -2,8 +2,8 @@
 
 The answering member catches up with the leader first, so that the snapshot holds everything acknowledged before it was
 asked for. The state is taken in one turn of the event loop (references, not copies) and encoded by a thread while the
-member goes on; the client's pace decides how fast. What the store encrypts stays encrypted in it: a snapshot is as safe
-as the keys, and needs them to be of use.
+member continues, at the pace at which the client reads. Values that the store encrypts stay encrypted, so restoring a
+snapshot needs the encryption keys.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from steersman.v1 import cluster_pb2 as pb
 
 
 class Raft(Protocol):
-    """What a snapshot needs of Raft."""
+    """The part of Raft that snapshots use."""
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]: ...
 

@@ -29,7 +29,7 @@ class UserHandlers:
         self._records = UserRecords(context.store)
 
     async def add(self, request: pb.AddUserRequest, caller: Caller) -> pb.AddUserResponse:
-        """Issue a certificate, and end a block of the name."""
+        """Issue a certificate, and unblock the user name."""
         name, groups = request.name, list(dict.fromkeys(request.groups))
         await self._begin(caller, "create", name)
         _check_name(name)

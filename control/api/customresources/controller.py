@@ -1,9 +1,9 @@
 """The CustomResourceDefinition controller: accepts names, and deletes a definition's objects before the definition.
 
-A definition that changed gets the names that are free and its conditions (`registry.custom.naming`), and so does each of its
-group that waits for a name; the others are left alone, for there may be hundreds. One that is being deleted has its objects
-deleted, and is released when the last of them is gone. Objects may be held back by their finalizers; then the
-definition says so in its condition Terminating and waits for them to go.
+When a definition changes, its accepted names and conditions are updated (`registry.custom.naming`). So are those of
+each definition in the same group that waits for a name. Other definitions are skipped, because there may be hundreds.
+Deleting a definition deletes its objects, and its finalizer is removed when the last object is gone. While finalizers
+delay the objects, the definition has the condition Terminating.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ TYPE: Final = pb.Type(api_version=DEFINITIONS.api_version, kind=DEFINITIONS.kind
 
 
 class DefinitionController:
-    """The leader's rounds."""
+    """Reconciles CustomResourceDefinitions on the leader."""
 
     def __init__(self, context: ApiContext, handlers: Handlers, caller: Caller) -> None:
         self._context = context
@@ -42,46 +42,46 @@ class DefinitionController:
         self._groups: dict[str, dict[str, Document]] = {}  # by group and key: names and status
 
     async def run(self) -> None:
-        """Follow the definitions, and the objects of those that are deleted, until cancelled."""
+        """Reconcile definitions as they change, until cancelled."""
         store = self._context.store
         changes: Any = store.watch(DEFINITIONS.prefix, store.revision)
         async with aclosing(changes):
             self._groups = {}
-            pending: dict[str, None] = {}  # keys of those to look at, in the order in which they came
+            pending: dict[str, None] = {}  # the keys to reconcile, in order of arrival
             for kv in (await store.range(DEFINITIONS.prefix)).kvs:
-                self._know(kv.key, registry.decode_stored(kv.value))
+                self._remember(kv.key, registry.decode_stored(kv.value))
                 pending[kv.key] = None
-            waiting = asyncio.ensure_future(anext(changes))
+            next_batch = asyncio.ensure_future(anext(changes))
             try:
                 while True:
                     pending = {key: None for key in pending if await self._reconcile(key)}
-                    done, _ = await asyncio.wait((waiting,), timeout=RETRY_S if pending else None)
+                    done, _ = await asyncio.wait((next_batch,), timeout=RETRY_S if pending else None)
                     if done:
-                        for event in waiting.result().events:
-                            pending |= dict.fromkeys(self._changed(event))
-                        waiting = asyncio.ensure_future(anext(changes))
+                        for event in next_batch.result().events:
+                            pending |= dict.fromkeys(self._affected_keys(event))
+                        next_batch = asyncio.ensure_future(anext(changes))
             finally:
-                waiting.cancel()
+                next_batch.cancel()
 
-    def _know(self, key: str, document: Document) -> None:
+    def _remember(self, key: str, document: Document) -> None:
         """Remember the parts of a definition that other definitions' names depend on."""
         names = {"names": document["spec"]["names"], "group": document["spec"]["group"]}
-        known = {
+        summary = {
             "metadata": {"name": document["metadata"]["name"]},
             "spec": names,
             "status": document.get("status") or {},
         }
-        self._groups.setdefault(names["group"], {})[key] = known
+        self._groups.setdefault(names["group"], {})[key] = summary
 
-    def _changed(self, event: Event) -> list[str]:
-        """The definitions that a change matters to: the one that changed, and those that may wait for a name of it."""
+    def _affected_keys(self, event: Event) -> list[str]:
+        """Apply an event. Return the keys of the changed definition, and of those in its group that wait for a name."""
         group = event.key.removeprefix(DEFINITIONS.prefix).partition(".")[2]  # a definition is named PLURAL.GROUP
         if event.deleted or event.value is None:
             self._groups.get(group, {}).pop(event.key, None)
         else:
-            self._know(event.key, registry.decode_stored(event.value))
+            self._remember(event.key, registry.decode_stored(event.value))
         others = self._groups.get(group, {}).items()
-        waiting = [key for key, known in others if condition(known, "NamesAccepted").get("status") != "True"]
+        waiting = [key for key, summary in others if condition(summary, "NamesAccepted").get("status") != "True"]
         return [event.key, *waiting]
 
     async def _reconcile(self, key: str) -> bool:
@@ -92,7 +92,7 @@ class DefinitionController:
         document = registry.decode_stored(kv.value)
         try:
             if "deletionTimestamp" in document["metadata"]:
-                return await self._clean(document)
+                return await self._finalize(document)
             await self._accept(kv, document)
         except ApiError as error:
             if error.reason not in ("NotFound", "Conflict"):
@@ -110,7 +110,7 @@ class DefinitionController:
             return
         updated["metadata"] = {**document["metadata"], "resourceVersion": str(kv.mod_revision)}
         await self._write(updated, "status")
-        self._know(kv.key, updated)
+        self._remember(kv.key, updated)
 
     async def _write(self, document: Document, subresource: str = "") -> None:
         request = pb.UpdateRequest(
@@ -121,26 +121,26 @@ class DefinitionController:
         )
         await self._handlers.update(request, self._caller)
 
-    async def _clean(self, document: Document) -> bool:
-        """Delete a definition's objects, and release it when none is left; return whether to retry."""
+    async def _finalize(self, document: Document) -> bool:
+        """Delete a definition's objects, and remove its finalizer when none is left. Return whether to retry."""
         metadata = document["metadata"]
         if CLEANUP not in metadata.get("finalizers", ()):
             return False
         group, plural = document["spec"]["group"], document["spec"]["names"]["plural"]
         store = self._context.store
-        left = await store.range(f"/{group}/{plural}/")
-        for kv in left.kvs:
-            held = registry.decode_stored(kv.value)["metadata"]
-            if "deletionTimestamp" not in held:
+        remaining = await store.range(f"/{group}/{plural}/")
+        for kv in remaining.kvs:
+            object_metadata = registry.decode_stored(kv.value)["metadata"]
+            if "deletionTimestamp" not in object_metadata:
                 await self._delete(group, plural, kv)
-        left = await store.range(f"/{group}/{plural}/")
-        if not left.kvs:
+        remaining = await store.range(f"/{group}/{plural}/")
+        if not remaining.kvs:
             metadata["finalizers"] = [name for name in metadata["finalizers"] if name != CLEANUP]
             await self._write(document)
             return False
         now = rfc3339(self._context.clock.now())
         before = registry.copy(document)
-        message = f"CustomResource deletion is in progress: {len(left.kvs)} objects are left"
+        message = f"CustomResource deletion is in progress: {len(remaining.kvs)} objects are left"
         set_condition(document, "Terminating", "True", "InstanceDeletionInProgress", message, now)
         if document != before:
             await self._write(document, "status")

@@ -1,9 +1,9 @@
 """Every member follows the definitions in its own store, and serves the kinds of those that are Established.
 
-The store's watch reports a definition as soon as this member applies it, so a kind is served here as soon
-as its definition is seen here to be Established. A definition that stays as it was keeps its kinds (and what they
-remember) through changes of others. A kind whose definition is being deleted can be read and deleted, but no new
-objects of it can be created.
+The store's watch reports a definition as soon as this member applies it, so a kind is served here as soon as its
+definition is seen here to be Established. An unchanged definition keeps its kinds, with their caches, when other
+definitions change. A kind whose definition is being deleted can be read and deleted, but no new objects of it can be
+created.
 
 Only a definition that changed is looked at again: a cluster may have hundreds, of a megabyte each.
 
@@ -33,18 +33,18 @@ ConverterOf = Callable[[Mapping[str, Any]], Converter | None]
 
 
 class CustomResources:
-    """Feeds the member's registry.
+    """Keeps the custom kinds in the member's registry up to date.
 
     Attributes:
-        caught_up: whether the definitions that were there when it began are served.
+        caught_up: whether the definitions that existed at startup are served.
     """
 
     def __init__(self, context: ApiContext, converter_of: ConverterOf) -> None:
-        """`converter_of` returns the converter between a definition's versions; None: only their names differ."""
+        """`converter_of` returns the converter between a definition's versions, or None if only their names differ."""
         self._context = context
         self._converter_of = converter_of
         self.caught_up = False
-        # by definition: what its kinds were built from, and the kinds
+        # by definition key: its fingerprint and its kinds
         self._kinds: dict[str, tuple[str, list[CustomKind]]] = {}
 
     async def follow(self) -> None:
@@ -53,28 +53,30 @@ class CustomResources:
         revision = store.revision
         changes: Any = store.watch(DEFINITIONS.prefix, revision)
         async with aclosing(changes):
-            found = await store.range(DEFINITIONS.prefix, revision=revision)
-            taken = [self._take(kv.key, kv.value) for kv in found.kvs]
-            if any(taken):
+            listing = await store.range(DEFINITIONS.prefix, revision=revision)
+            changed = [self._update_kinds(kv.key, kv.value) for kv in listing.kvs]
+            if any(changed):
                 self._serve()
             self.caught_up = True
             async for batch in changes:
-                taken = [self._take(event.key, None if event.deleted else event.value) for event in batch.events]
-                if any(taken):
+                changed = [
+                    self._update_kinds(event.key, None if event.deleted else event.value) for event in batch.events
+                ]
+                if any(changed):
                     self._serve()
 
-    def _take(self, key: str, value: bytes | None) -> bool:
+    def _update_kinds(self, key: str, value: bytes | None) -> bool:
         """Build the kinds of a definition (None: it was deleted); return whether the served kinds changed."""
-        known = self._kinds.get(key)
+        cached = self._kinds.get(key)
         definition = registry.decode_stored(value) if value is not None else {}
         if is_established(definition):
-            made_from = _identity(definition)
-            if known is not None and known[0] == made_from:
+            fingerprint = _fingerprint(definition)
+            if cached is not None and cached[0] == fingerprint:
                 return False
             try:
                 metadata = definition["metadata"]
                 attempt = Attempt("the API server", metadata.get("uid", ""), metadata.get("generation", 0))
-                self._kinds[key] = made_from, WATCHDOG.call(attempt, self._make, definition)
+                self._kinds[key] = fingerprint, WATCHDOG.call(attempt, self._build_kinds, definition)
                 return True
             except Exception:
                 log.exception("cannot serve %s", definition["metadata"]["name"])
@@ -85,15 +87,15 @@ class CustomResources:
         self._context.registry.set_custom(kinds)
         log.info("serving %d custom resource types", len(kinds))
 
-    def _make(self, definition: Document) -> list[CustomKind]:
+    def _build_kinds(self, definition: Document) -> list[CustomKind]:
         kinds = kinds_of(definition, self._converter_of(definition))
         if "deletionTimestamp" not in definition["metadata"]:
             return kinds
         return [replace(kind, prepare_for_create=_refuse) for kind in kinds]
 
 
-def _identity(definition: Document) -> str:
-    """What the kinds of a definition depend on, as text."""
+def _fingerprint(definition: Document) -> str:
+    """Return the parts of a definition that its kinds depend on, as text."""
     parts = {
         "spec": definition["spec"],
         "names": definition["status"].get("acceptedNames"),

@@ -15,7 +15,7 @@ Document = Mapping[str, Any]
 
 
 class RequestDigest(NamedTuple):
-    """What is asked for: a resource (with its subresource, as in `pods/status`), or a non-resource `path`."""
+    """A request's verb and target: a resource (with its subresource, as in `pods/status`), or a non-resource `path`."""
 
     verb: str
     group: str = ""
@@ -25,34 +25,34 @@ class RequestDigest(NamedTuple):
 
 
 def in_order(schemas: Iterable[Document]) -> list[Document]:
-    """FlowSchemas in matching order."""
-    return sorted(schemas, key=lambda one: (one["spec"]["matchingPrecedence"], one["metadata"]["name"]))
+    """Sort FlowSchemas into matching order."""
+    return sorted(schemas, key=lambda schema: (schema["spec"]["matchingPrecedence"], schema["metadata"]["name"]))
 
 
 def match(schemas: Iterable[Document], caller: Caller, request: RequestDigest) -> Document | None:
-    """The first of the FlowSchemas that a request matches."""
+    """Return the first of the FlowSchemas that a request matches."""
     return next((schema for schema in schemas if _matches(schema["spec"], caller, request)), None)
 
 
 def distinguisher(spec: Document, caller: Caller, request: RequestDigest) -> str:
-    """What distinguishes a request's flow from the other flows of its FlowSchema."""
+    """Return the user or namespace that separates a request's flow from the other flows of its FlowSchema."""
     method = (spec.get("distinguisherMethod") or {}).get("type")
     return caller.user if method == "ByUser" else request.namespace if method == "ByNamespace" else ""
 
 
 def _matches(spec: Document, caller: Caller, request: RequestDigest) -> bool:
     return any(
-        any(_is(subject, caller) for subject in rule["subjects"])
+        any(_matches_subject(subject, caller) for subject in rule["subjects"])
         and (
-            any(_covers_path(one, request) for one in rule.get("nonResourceRules") or ())
+            any(_covers_path(url_rule, request) for url_rule in rule.get("nonResourceRules") or ())
             if request.path
-            else any(_covers(one, request) for one in rule.get("resourceRules") or ())
+            else any(_covers(resource_rule, request) for resource_rule in rule.get("resourceRules") or ())
         )
         for rule in spec.get("rules") or ()
     )
 
 
-def _is(subject: Document, caller: Caller) -> bool:
+def _matches_subject(subject: Document, caller: Caller) -> bool:
     match subject["kind"]:
         case "User":
             return subject["user"]["name"] in (ANY, caller.user)
@@ -60,8 +60,8 @@ def _is(subject: Document, caller: Caller) -> bool:
             return subject["group"]["name"] == ANY or subject["group"]["name"] in caller.groups
         case "ServiceAccount":
             account = subject["serviceAccount"]
-            every = f"{ACCOUNT_PREFIX}{account['namespace']}:"
-            return caller.user.startswith(every) if account["name"] == ANY else caller.user == every + account["name"]
+            prefix = f"{ACCOUNT_PREFIX}{account['namespace']}:"
+            return caller.user.startswith(prefix) if account["name"] == ANY else caller.user == prefix + account["name"]
     return False
 
 
@@ -80,7 +80,7 @@ def _covers(rule: Document, request: RequestDigest) -> bool:
 
 
 def _covers_path(rule: Document, request: RequestDigest) -> bool:
-    """A URL that ends with `/*` means all below it."""
+    """Return whether a non-resource rule covers a request. A URL that ends with `/*` matches every path below it."""
     return _has(rule, "verbs", request.verb) and (
         _has(rule, "nonResourceURLs", request.path)
         or any(url.endswith("/*") and request.path.startswith(url[:-1]) for url in rule["nonResourceURLs"])

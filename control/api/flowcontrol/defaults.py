@@ -1,6 +1,6 @@
 """The priority levels and FlowSchemas that every cluster has, as Kubernetes 1.36 has them.
 
-Two of each are mandatory: `exempt` and `catch-all` are always in force, whatever became of their objects.
+Two of each are mandatory: `exempt` and `catch-all` are always in force, even if their objects are deleted.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Any, Final
 from control.identity import ACCOUNTS, AUTHENTICATED, MASTERS, NODES, UNAUTHENTICATED
 from control.registry.kinds.flowcontrol import ANY, FLOW_SCHEMAS, GROUP, PRIORITY_LEVELS
 
-AUTOUPDATE: Final = "apf.kubernetes.io/autoupdate-spec"  # annotation: whether the spec is kept as it is here
+AUTOUPDATE: Final = "apf.kubernetes.io/autoupdate-spec"  # annotation: whether a changed spec is reset
 MANDATORY: Final = frozenset(("exempt", "catch-all"))
 
 Document = dict[str, Any]
@@ -71,8 +71,8 @@ def _schema(
 _EVERYBODY: Final = _groups(UNAUTHENTICATED, AUTHENTICATED)
 _MANAGER: Final = "system:kube-controller-manager"
 _SCHEDULER: Final = "system:kube-scheduler"
-_HOLDING: Final = ("get", "create", "update")  # what electing a leader takes
-_LEASES: Final = _resources("coordination.k8s.io", "leases", verbs=_HOLDING)
+_ELECTION_VERBS: Final = ("get", "create", "update")
+_LEASES: Final = _resources("coordination.k8s.io", "leases", verbs=_ELECTION_VERBS)
 
 LEVELS: Final = (
     _object(
@@ -115,7 +115,7 @@ SCHEMAS: Final = (
         150,
         "ByUser",
         _users(_MANAGER) + _accounts("endpoint-controller", "endpointslicemirroring-controller"),
-        (_resources("", "endpoints", verbs=_HOLDING),),
+        (_resources("", "endpoints", verbs=_ELECTION_VERBS),),
         (),
     ),
     _schema(
@@ -124,7 +124,7 @@ SCHEMAS: Final = (
         200,
         "ByUser",
         _accounts(ANY),
-        (_resources("", "endpoints", "configmaps", verbs=_HOLDING), _LEASES),
+        (_resources("", "endpoints", "configmaps", verbs=_ELECTION_VERBS), _LEASES),
         (),
     ),
     _schema(

@@ -1,6 +1,6 @@
 """Classifies one member's requests into flows and assigns them seats.
 
-    flow = flows.of_place(caller, verb, found)            remembered for each caller and kind of request
+    flow = flows.of_resource(caller, verb, info)          cached for each caller and kind of request
     seat = flow if flow.enter() else await flows.wait(flow)
     … the request is served …
     seat.leave(since)
@@ -35,7 +35,7 @@ from steersman.errors import ApiError
 
 log = logging.getLogger("control.api")
 
-PREFIX: Final = f"/{GROUP}/"  # of the store's keys of both kinds
+PREFIX: Final = f"/{GROUP}/"  # the store prefix of both kinds
 SEATS: Final = 600  # requests in flight on one member: Kubernetes' 400 that read and 200 that write
 WAIT_S: Final = 15.0  # in a queue: a quarter of the time that an ordinary request has, as in Kubernetes
 # kinds of request in the cache; above this it is cleared, and each is classified again
@@ -46,7 +46,7 @@ LEVEL_HEADER: Final = istr("X-Kubernetes-PF-PriorityLevel-UID")
 
 
 class FlowControl:
-    """What this member's requests go through."""
+    """Classifies and admits one member's requests."""
 
     def __init__(
         self, store: Store, clock: Clock, metrics: CollectorRegistry, *, seats: int = SEATS, wait_s: float = WAIT_S
@@ -56,7 +56,7 @@ class FlowControl:
         self._wait_s = wait_s
         self._levels = PriorityLevels(seats)
         self._schemas: list[Document] = []
-        self._known: dict[Hashable, Flow | None] = {}
+        self._flow_cache: dict[Hashable, Flow | None] = {}
         self._tallies: dict[tuple[str, str], Tally] = {}  # by level and FlowSchema
         metrics.register(FlowMetrics(self._levels, self._tallies))
 
@@ -76,51 +76,54 @@ class FlowControl:
     def read(self) -> None:
         """Load the configuration from the store."""
         levels, schemas = (
-            {name: one for one in documents if (name := one["metadata"]["name"]) in MANDATORY}
-            | {one["metadata"]["name"]: one for one in map(_decoded, self._store.present(resource.prefix).kvs)}
+            {name: document for document in documents if (name := document["metadata"]["name"]) in MANDATORY}
+            | {
+                document["metadata"]["name"]: document
+                for document in map(_decoded, self._store.present(resource.prefix).kvs)
+            }
             for documents, resource in ((LEVELS, PRIORITY_LEVELS), (SCHEMAS, FLOW_SCHEMAS))
         )
-        self._known.clear()
-        self._schemas = [one for one in in_order(schemas.values()) if _level_of(one) in levels]
+        self._flow_cache.clear()
+        self._schemas = [schema for schema in in_order(schemas.values()) if _level_of(schema) in levels]
         self._levels.configure(levels.values())
-        present = {(_level_of(one), one["metadata"]["name"]) for one in self._schemas}
+        configured = {(_level_of(schema), schema["metadata"]["name"]) for schema in self._schemas}
         for key, tally in list(self._tallies.items()):
-            if key not in present and not tally.executing and not tally.waiting:
+            if key not in configured and not tally.executing and not tally.waiting:
                 del self._tallies[key]
 
-    # --- which flow a request belongs to; None: it takes no seat ---
+    # --- classification: a request without a flow (None) takes no seat ---
 
-    def of_place(self, caller: Caller, verb: str, found: RequestInfo) -> Flow | None:
-        """The flow of a request for resources."""
-        namespace = found.namespace or (found.name if found.plural == "namespaces" else "")
-        key = caller.user, caller.groups, verb, found.group, found.plural, found.subresource, namespace
+    def of_resource(self, caller: Caller, verb: str, info: RequestInfo) -> Flow | None:
+        """Return the flow of a request for resources."""
+        namespace = info.namespace or (info.name if info.plural == "namespaces" else "")
+        key = caller.user, caller.groups, verb, info.group, info.plural, info.subresource, namespace
         try:
-            return self._known[key]
+            return self._flow_cache[key]
         except KeyError:
-            resource = f"{found.plural}/{found.subresource}" if found.subresource else found.plural
-            return self._remember(key, self._find(caller, RequestDigest(verb, found.group, resource, namespace)))
+            resource = f"{info.plural}/{info.subresource}" if info.subresource else info.plural
+            return self._remember(key, self._classify(caller, RequestDigest(verb, info.group, resource, namespace)))
 
     def of_path(self, caller: Caller, verb: str, path: str) -> Flow | None:
-        """The flow of a non-resource request."""
+        """Return the flow of a non-resource request."""
         key = caller.user, caller.groups, verb, path
         try:
-            return self._known[key]
+            return self._flow_cache[key]
         except KeyError:
-            flow = self._find(caller, RequestDigest(verb, path=path))
+            flow = self._classify(caller, RequestDigest(verb, path=path))
             return flow if len(path) > MAX_CACHED_PATH_LENGTH else self._remember(key, flow)
 
     def _remember(self, key: Hashable, flow: Flow | None) -> Flow | None:
-        if len(self._known) >= CLASSIFICATION_CACHE_SIZE:
-            self._known.clear()
-        self._known[key] = flow
+        if len(self._flow_cache) >= CLASSIFICATION_CACHE_SIZE:
+            self._flow_cache.clear()
+        self._flow_cache[key] = flow
         return flow
 
-    def _find(self, caller: Caller, request: RequestDigest) -> Flow | None:
+    def _classify(self, caller: Caller, request: RequestDigest) -> Flow | None:
         if caller.is_member or not self._schemas:
             return None
         try:
             schema = match(self._schemas, caller, request) or self._schemas[-1]  # catch-all is the last
-        except Exception:  # an object that makes no sense must not keep requests out
+        except Exception:  # a malformed FlowSchema must not block requests
             log.exception("cannot evaluate a FlowSchema %s", request)
             return None
         name, level = schema["metadata"]["name"], self._levels.by_name[_level_of(schema)]
@@ -139,7 +142,7 @@ class FlowControl:
     # --- waiting ---
 
     async def wait(self, flow: Flow) -> Seat:
-        """A seat for a request that found none of its level's own free. Raises ApiError TooManyRequests."""
+        """Borrow or wait for a seat when the level's own seats are taken. Raises ApiError TooManyRequests."""
         if flow.borrow():
             return flow
         began, tally = flow.now(), flow.tally
@@ -187,5 +190,5 @@ def _reject(flow: Flow, reason: str) -> None:
 
 def _refusal(flow: Flow, reason: str) -> ApiError:
     _reject(flow, reason)
-    why = f'priority level "{flow.level.name}", FlowSchema "{flow.schema}": {reason}'
-    return ApiError("TooManyRequests", f"too many requests, please try again later ({why})", retry_after=1)
+    details = f'priority level "{flow.level.name}", FlowSchema "{flow.schema}": {reason}'
+    return ApiError("TooManyRequests", f"too many requests, please try again later ({details})", retry_after=1)

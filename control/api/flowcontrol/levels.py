@@ -1,8 +1,8 @@
 """Priority levels: each has a share of the member's seats, and lends what it does not use. No I/O.
 
-A request takes a seat of its level's own share immediately. Beyond it, the level may borrow what others lend and
-leave free. A lender has its whole share back at once when it needs it; until borrowers end, a few more requests than
-there are seats are then in flight. (Kubernetes moves the limits every 10 seconds instead.)
+A request takes a seat of its level's own share immediately. Beyond it, the level may borrow the unused lendable seats
+of other levels. A lender has its whole share back at once when it needs it; until the borrowing requests finish, a few
+more requests than there are seats are then in flight. (Kubernetes moves the limits every 10 seconds instead.)
 """
 
 from __future__ import annotations
@@ -14,39 +14,42 @@ from typing import Any, Final, Protocol
 from control.api.flowcontrol.queues import ESTIMATED_SERVICE_TIME_S, FairQueues, Queue
 from steersman._shared.histogram import Counts
 
-# Seconds, as Kubernetes' metrics divide them.
+# Kubernetes' histogram buckets, in seconds.
 BUCKETS: Final = (0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0)
 
 
 class Seat(Protocol):
-    """What a request holds while it is served."""
+    """A unit of concurrency, which a request holds while it is served."""
 
     def leave(self, since: float) -> None:
-        """Free it; `since`: when it was taken, by `Flow.now`."""
+        """Free the seat. `since` is the `Flow.now` time at which it was taken."""
         ...
 
 
 class Tally:
-    """What is counted of the requests that one FlowSchema brought to one priority level."""
+    """The metrics of one FlowSchema's requests at one priority level."""
 
     __slots__ = ("dispatched", "executed", "executing", "rejected", "waited", "waiting", "watched", "withdrawn")
 
     def __init__(self) -> None:
         self.dispatched = self.executing = self.waiting = 0
         self.rejected: dict[str, int] = {}  # by reason
-        self.executed, self.watched = Counts(BUCKETS), Counts(BUCKETS)  # seconds in a seat; of watches: to begin
-        self.waited, self.withdrawn = Counts(BUCKETS), Counts(BUCKETS)  # seconds in a queue; without a seat in the end
+        # Seconds in a seat. For watches, the seconds until the watch started.
+        self.executed, self.watched = Counts(BUCKETS), Counts(BUCKETS)
+        # Seconds in a queue, for the requests that got a seat and for those that did not.
+        self.waited, self.withdrawn = Counts(BUCKETS), Counts(BUCKETS)
 
 
 class PriorityLevel:
-    """One level.
+    """The seats and queues of one priority level.
 
     Attributes:
-        exempt: whether its requests always have a seat.
-        seats: its share.
-        lendable, borrowable: how many of them others may use, and how many of others' it may use.
+        exempt: whether its requests always get a seat.
+        seats: its nominal share of the member's seats.
+        lendable: how many of its seats other levels may borrow.
+        borrowable: how many seats it may borrow from other levels.
         own: how many of its requests may be in flight without borrowing.
-        executing: how many are.
+        executing: how many of its requests are in flight.
     """
 
     __slots__ = ("borrowable", "executing", "exempt", "lendable", "name", "own", "queues", "seats", "uid")
@@ -71,12 +74,12 @@ class PriorityLevels:
         """Apply PriorityLevelConfigurations. Requests in flight continue; those waiting at a removed level get a seat
         at once.
         """
-        parts = {document["metadata"]["name"]: document for document in documents}
-        specs = {name: _part(document["spec"]) for name, document in parts.items()}
+        configurations = {document["metadata"]["name"]: document for document in documents}
+        specs = {name: _type_settings(document["spec"]) for name, document in configurations.items()}
         shares = sum(spec.get("nominalConcurrencyShares", 0) for spec in specs.values()) or 1
-        before, self.by_name = self.by_name, {}
-        for name, document in parts.items():
-            level = self.by_name[name] = before.pop(name) if name in before else PriorityLevel(name)
+        previous, self.by_name = self.by_name, {}
+        for name, document in configurations.items():
+            level = self.by_name[name] = previous.pop(name) if name in previous else PriorityLevel(name)
             spec, queues = specs[name], level.queues
             level.uid = document["metadata"].get("uid", "")
             level.exempt = document["spec"]["type"] == "Exempt"
@@ -88,13 +91,13 @@ class PriorityLevels:
             queuing = spec.get("limitResponse", {}).get("queuing") or {}
             queues.count = queuing.get("queues", 0)
             queues.hand_size, queues.length_limit = queuing.get("handSize", 1), queuing.get("queueLengthLimit", 0)
-        for gone in before.values():
-            gone.own = math.inf
-            self._seat_waiting(gone)
+        for removed in previous.values():
+            removed.own = math.inf
+            self._seat_waiting(removed)
         self.dispatch()
 
     def free(self, level: PriorityLevel) -> float:
-        """How many more seats a level could borrow now."""
+        """Return how many more seats a level could borrow now."""
         spare = 0
         for other in self.by_name.values():
             unused = other.seats - other.executing
@@ -105,7 +108,7 @@ class PriorityLevels:
         return max(0, min(spare, level.borrowable - max(0, level.executing - level.seats)))
 
     def has_seat(self, level: PriorityLevel) -> bool:
-        """Whether a request of a level may begin, its own share or others' considered."""
+        """Return whether a level has a free seat of its own, or can borrow a seat."""
         return level.executing < level.own or self.free(level) > 0
 
     def dispatch(self) -> None:
@@ -120,7 +123,7 @@ class PriorityLevels:
 
 
 class Flow:
-    """Requests that are told apart from others: of one FlowSchema and, by its distinguisher, one user or namespace.
+    """The requests of one FlowSchema that have the same distinguisher (a user or a namespace).
 
     Attributes:
         now: the clock's monotonic time.
@@ -180,7 +183,7 @@ class Flow:
             self._levels.dispatch()
 
     def join(self, wake: Callable[[], None]) -> Ticket | None:
-        """Wait for a seat: `wake` is called when it is there. None: there is no room to wait."""
+        """Queue a request, and call `wake` when it gets a seat. Return None if it cannot be queued."""
         ticket = Ticket(self, wake)
         queue = self.level.queues.join(self.name, ticket)
         if queue is None:
@@ -196,7 +199,7 @@ class Flow:
 
 
 class Ticket:
-    """A request that had to wait: first for a seat, then on it (`seated`)."""
+    """A queued request. Once it is `seated`, the ticket serves as its seat."""
 
     __slots__ = ("_wake", "flow", "queue", "seated")
 
@@ -225,6 +228,6 @@ class Ticket:
         self.flow.count_waiting(-1)
 
 
-def _part(spec: Mapping[str, Any]) -> Mapping[str, Any]:
-    """What a level's spec says for its type."""
+def _type_settings(spec: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the `limited` or `exempt` section of a level's spec."""
     return spec.get("limited") or spec.get("exempt") or {}

@@ -16,21 +16,21 @@ LABELS: Final = ("priority_level", "flow_schema")
 
 
 class FlowMetrics(Collector):
-    """For prometheus-client; from any thread."""
+    """A Prometheus collector, which may be called from any thread."""
 
     def __init__(self, levels: PriorityLevels, tallies: Mapping[tuple[str, str], Tally]) -> None:
         self._levels = levels
         self._tallies = tallies
 
     def collect(self) -> Iterator[Metric]:
-        """All series as they are now."""
+        """Yield the current value of every series."""
         yield from self._of_levels()
         yield from self._of_schemas()
 
     def _of_levels(self) -> Iterator[Metric]:
         nominal, lower, upper, current = (
-            GaugeMetricFamily(f"{NAME}{name}_limit_seats", words, labels=LABELS[:1])
-            for name, words in (
+            GaugeMetricFamily(f"{NAME}{name}_limit_seats", description, labels=LABELS[:1])
+            for name, description in (
                 ("nominal", "Nominal number of seats of the priority level"),
                 ("lower", "Seats that the priority level keeps after lending all it can"),
                 ("upper", "Nominal seats plus all seats that the priority level may borrow"),
@@ -72,8 +72,8 @@ class FlowMetrics(Collector):
             waiting.add_metric(key, tally.waiting)
             executing.add_metric(key, tally.executing)
             seats.add_metric(key, tally.executing)
-            at_once = max(0, tally.dispatched - tally.waited.number)
-            waited.add_metric((*key, "true"), tally.waited.buckets(at_once), tally.waited.total)
+            never_queued = max(0, tally.dispatched - tally.waited.number)
+            waited.add_metric((*key, "true"), tally.waited.buckets(never_queued), tally.waited.total)
             waited.add_metric((*key, "false"), tally.withdrawn.buckets(), tally.withdrawn.total)
             executed.add_metric((*key, "regular"), tally.executed.buckets(), tally.executed.total)
             executed.add_metric((*key, "watch"), tally.watched.buckets(), tally.watched.total)

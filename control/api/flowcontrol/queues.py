@@ -21,7 +21,7 @@ Waiter = TypeVar("Waiter")
 
 
 class Queue(Generic[Waiter]):
-    """Requests in the order in which they came; `served`: seconds of seats that were given to it."""
+    """A FIFO queue of requests. `served` is the seat time that it has received, in seconds."""
 
     __slots__ = ("served", "waiting")
 
@@ -43,16 +43,16 @@ class FairQueues(Generic[Waiter]):
         self.hand_size = hand_size
         self.length_limit = length_limit
         self.waiting = 0
-        self._queues: dict[int, Queue[Waiter]] = {}  # those in use since somebody had to wait
-        self._progress = 0.0  # how much the queue served last had been served before
+        self._queues: dict[int, Queue[Waiter]] = {}  # created on demand, and cleared when no request waits
+        self._progress = 0.0  # `served` of the most recently chosen queue, before that request
 
     def join(self, flow: str, waiter: Waiter) -> Queue[Waiter] | None:
-        """Wait behind the others; None: there is no room."""
+        """Add a request to the shortest queue of its flow's hand. Return the queue, or None if there is no room."""
         if not self.count:
             return None
         queue = min(
             (self._queues.setdefault(number, Queue()) for number in hand(flow, self.count, self.hand_size)),
-            key=lambda one: len(one.waiting),
+            key=lambda candidate: len(candidate.waiting),
         )
         if len(queue.waiting) >= self.length_limit:
             return None
@@ -64,19 +64,22 @@ class FairQueues(Generic[Waiter]):
 
     def next(self) -> Waiter:
         """Remove and return the next request; at least one must be waiting."""
-        queue = min((one for one in self._queues.values() if one.waiting), key=lambda one: one.served)
+        queue = min(
+            (candidate for candidate in self._queues.values() if candidate.waiting),
+            key=lambda candidate: candidate.served,
+        )
         self._progress = queue.served
         queue.served += ESTIMATED_SERVICE_TIME_S
         waiter = queue.waiting.popleft()
-        self._left()
+        self._count_departure()
         return waiter
 
     def withdraw(self, queue: Queue[Waiter], waiter: Waiter) -> None:
         """Remove a waiting request."""
         queue.waiting.remove(waiter)
-        self._left()
+        self._count_departure()
 
-    def _left(self) -> None:
+    def _count_departure(self) -> None:
         self.waiting -= 1
         if not self.waiting:
             self._queues.clear()

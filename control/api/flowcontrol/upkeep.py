@@ -1,7 +1,7 @@
 """Maintains the default FlowSchemas and priority levels, and each FlowSchema's Dangling condition. Runs on the leader.
 
 A default that was changed gets its spec back, unless its annotation `apf.kubernetes.io/autoupdate-spec` says "false".
-The mandatory ones always do; only the shares of `exempt` may be set by users. What was deleted comes back within a
+The mandatory ones always do; only the shares of `exempt` may be set by users. A deleted default is recreated within a
 minute.
 """
 
@@ -29,55 +29,55 @@ ACTOR: Final = "api-priority-and-fairness"
 LOOK_EVERY_S: Final = 60.0
 
 
-def repaired(present: Mapping[str, Any], wanted: Document) -> Document | None:
-    """The repaired version of a default object; None: it needs no change. Pure."""
-    metadata, spec = present["metadata"], wanted["spec"]
+def repaired(existing: Mapping[str, Any], default: Document) -> Document | None:
+    """Return the repaired version of a default object, or None if it needs no change. Pure."""
+    metadata, spec = existing["metadata"], default["spec"]
     if metadata["name"] in MANDATORY:
         if "exempt" in spec:
-            spec = {**spec, "exempt": present["spec"].get("exempt") or spec["exempt"]}
+            spec = {**spec, "exempt": existing["spec"].get("exempt") or spec["exempt"]}
     else:
-        # Without the annotation, an object that nobody has changed yet is still ours.
+        # Without the annotation, an object is updated only if nobody has changed it.
         untouched = "true" if metadata.get("generation") == 1 else "false"
         if (metadata.get("annotations") or {}).get(AUTOUPDATE, untouched) != "true":
             return None
-    return None if present["spec"] == spec else {**present, "spec": spec}
+    return None if existing["spec"] == spec else {**existing, "spec": spec}
 
 
 async def ensure(client: AsyncClient) -> None:
-    """Make the defaults what they should be. Raises ApiError when the store refuses."""
+    """Create or repair the default objects. Raises ApiError if the store refuses."""
     client = client.acting_as(ACTOR)
     missing: list[Document] = []
     for resource, documents in ((PRIORITY_LEVELS, LEVELS), (FLOW_SCHEMAS, SCHEMAS)):
-        held = {item["metadata"]["name"]: item for item in await client.list(resource.plural, "")}
-        for wanted in documents:
-            name = wanted["metadata"]["name"]
-            if name not in held:
-                missing.append(wanted)
-            elif (change := repaired(held[name], wanted)) is not None:
+        stored = {item["metadata"]["name"]: item for item in await client.list(resource.plural, "")}
+        for default in documents:
+            name = default["metadata"]["name"]
+            if name not in stored:
+                missing.append(default)
+            elif (change := repaired(stored[name], default)) is not None:
                 try:
                     await client.update(change)
-                    log.info("mended %s %s", resource.kind, name)
+                    log.info("reconciled %s %s", resource.kind, name)
                 except ApiError as error:
-                    _tolerate(error, f"mend {resource.kind} {name}")
+                    _tolerate(error, f"reconcile {resource.kind} {name}")
     if not missing:
         return
-    results = await client.batch([client.create_request(one) for one in missing])
+    results = await client.batch([client.create_request(document) for document in missing])
     for document, result in zip(missing, results, strict=True):
         if result.error is not None:
-            _tolerate(result.error, f"make {document['kind']} {document['metadata']['name']}")
-    log.info("created %d default priority levels and FlowSchemas", sum(one.error is None for one in results))
+            _tolerate(result.error, f"create {document['kind']} {document['metadata']['name']}")
+    log.info("created %d default priority levels and FlowSchemas", sum(result.error is None for result in results))
 
 
-def _tolerate(error: ApiError, what: str) -> None:
+def _tolerate(error: ApiError, action: str) -> None:
     """Ignore an error caused by a concurrent change; the next round checks again."""
     if error.reason == "ServiceUnavailable":
         raise error
     if error.reason not in ("AlreadyExists", "Conflict", "NotFound"):
-        log.warning("cannot %s: %s", what, error)
+        log.warning("cannot %s: %s", action, error)
 
 
 async def keep(client: AsyncClient, every_s: float = LOOK_EVERY_S) -> None:
-    """Look after the defaults until cancelled."""
+    """Reconcile the default objects periodically, until cancelled."""
     while True:
         await asyncio.sleep(every_s)
         await ensure(client)
@@ -95,20 +95,20 @@ async def report_dangling(context: ApiContext, client: AsyncClient) -> None:
 
 
 async def update_conditions(context: ApiContext, client: AsyncClient) -> None:
-    """Write the conditions that are not as they should be."""
+    """Update the Dangling conditions that are out of date."""
     levels = {
         registry.decode_stored(kv.value)["metadata"]["name"] for kv in context.store.present(PRIORITY_LEVELS.prefix).kvs
     }
     for kv in context.store.present(FLOW_SCHEMAS.prefix).kvs:
         schema = registry.decode_stored(kv.value)
         conditions = schema.get("status", {}).get("conditions") or []
-        existing: Document = next((one for one in conditions if one["type"] == "Dangling"), {})
-        wanted = _condition(schema["spec"]["priorityLevelConfiguration"]["name"], levels)
-        if wanted.items() <= existing.items():
+        existing: Document = next((condition for condition in conditions if condition["type"] == "Dangling"), {})
+        desired = _condition(schema["spec"]["priorityLevelConfiguration"]["name"], levels)
+        if desired.items() <= existing.items():
             continue
         now = rfc3339(context.clock.now())
-        others = [one for one in conditions if one["type"] != "Dangling"]
-        status = {"conditions": [*others, {**wanted, "lastTransitionTime": now}]}
+        others = [condition for condition in conditions if condition["type"] != "Dangling"]
+        status = {"conditions": [*others, {**desired, "lastTransitionTime": now}]}
         try:
             await client.patch(
                 FLOW_SCHEMAS.plural, schema["metadata"]["name"], {"status": status}, subresource="status"
@@ -118,11 +118,11 @@ async def update_conditions(context: ApiContext, client: AsyncClient) -> None:
 
 
 def _condition(level: str, levels: set[str]) -> Document:
-    found = level in levels
+    exists = level in levels
     return {
         "type": "Dangling",
-        "status": "False" if found else "True",
-        "reason": "Found" if found else "NotFound",
+        "status": "False" if exists else "True",
+        "reason": "Found" if exists else "NotFound",
         "message": f"This FlowSchema references the PriorityLevelConfiguration object named {json.dumps(level)} "
-        + ("and it exists" if found else "but there is no such object"),
+        + ("and it exists" if exists else "but there is no such object"),
     }

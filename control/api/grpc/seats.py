@@ -51,4 +51,4 @@ def _flow(method: str, request: Any, caller: Caller, flows: FlowControl, registr
         attributes.name,
         attributes.subresource,
     )
-    return flows.of_place(caller, attributes.verb, place)
+    return flows.of_resource(caller, attributes.verb, place)

@@ -166,7 +166,7 @@ def _kind_of(series: Series) -> tuple[str, str, str]:
     return series.group, series.version, series.resource
 
 
-def of_place(verb: str, found: RequestInfo, *, dry_run: bool = False) -> Series:
+def of_resource(verb: str, found: RequestInfo, *, dry_run: bool = False) -> Series:
     """The series of a request for a resource that is served."""
     scope = "resource" if found.name else "namespace" if found.namespace else "cluster"
     label = "CONNECT" if found.subresource in STREAMS else VERBS.get(verb, "other")

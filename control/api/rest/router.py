@@ -216,7 +216,7 @@ class Router:
             http = request.stream()
             verb = METHODS.get(request.method, "other")
             self._audit.begin(request, caller, verb, found)
-            self._metrics.begin(request, counting.of_place(verb, found))
+            self._metrics.begin(request, counting.of_resource(verb, found))
             return await stream(http, target)
         verb, handler = self._verb(request, found, target, parameters)
         if verb == "watch":
@@ -229,8 +229,8 @@ class Router:
             stream=verb == "watch",
             protobuf=found.subresource == "scale" or protobuf.knows(resource.api_version, resource.kind),
         )
-        self._metrics.begin(request, counting.of_place(verb, found, dry_run="dryRun" in parameters))
-        await self._take_seat(request, self._flows.of_place(caller, verb, found))
+        self._metrics.begin(request, counting.of_resource(verb, found, dry_run="dryRun" in parameters))
+        await self._take_seat(request, self._flows.of_resource(caller, verb, found))
         work = handler(request, target, parameters, representation)
         response: web.StreamResponse | Response = await (guarded(work) if verb in ("get", "list") else work)
         if resource.deprecation and isinstance(response, Response):  # a watch has already sent the warning
@@ -305,7 +305,7 @@ class Router:
             flow = self._flows.of_path(caller, verb, path)
         else:
             lasting = verb == "watch" or "Upgrade" in request.headers or found.subresource in counting.STREAMS
-            flow = None if lasting else self._flows.of_place(caller, verb, found)
+            flow = None if lasting else self._flows.of_resource(caller, verb, found)
         await self._take_seat(request, flow)
         return await self._aggregation.forward_request(request, spec, caller)
 
@@ -321,8 +321,8 @@ class Router:
         if verb not in ("get", "list"):
             raise NotAllowedError(["GET"])
         custom_metrics.rule(found)  # only existing metrics are counted by name
-        self._metrics.begin(request, counting.of_place(verb, found))
-        await self._take_seat(request, self._flows.of_place(caller, verb, found))
+        self._metrics.begin(request, counting.of_resource(verb, found))
+        await self._take_seat(request, self._flows.of_resource(caller, verb, found))
         body = msgspec.json.encode(await custom_metrics.answer(found, parameters))
         representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
         return responses.of_bytes(request, parameters, body, representation)

@@ -76,7 +76,7 @@ def controlled(context, **options):
 async def test_requests_match_the_defaults_as_in_kubernetes(context, client, caller, verb, path, schema, level):
     flows, _ = controlled(context)
     found = request_info(path)
-    flow = flows.of_path(caller, verb, path) if found is None else flows.of_place(caller, verb, found)
+    flow = flows.of_path(caller, verb, path) if found is None else flows.of_resource(caller, verb, found)
     assert (flow.schema, flow.level.name) == (schema, level)
     uids = [
         (await client.get(kind, name))["metadata"]["uid"]
@@ -87,12 +87,12 @@ async def test_requests_match_the_defaults_as_in_kubernetes(context, client, cal
 
 async def test_the_control_plane_takes_no_seat(context, client):
     flows, _ = controlled(context)
-    assert flows.of_place(identity.member("a"), "list", PODS) is None
+    assert flows.of_resource(identity.member("a"), "list", PODS) is None
 
 
 async def test_too_many_requests_wait_and_are_refused_with_the_time_to_try_again(context, client):
     flows, metrics = controlled(context, seats=1, wait_s=0.01)
-    flow = flows.of_place(ALICE, "list", PODS)
+    flow = flows.of_resource(ALICE, "list", PODS)
     held = 0
     while flow.enter() or flow.borrow():
         held += 1
@@ -152,4 +152,4 @@ async def test_a_flow_schema_reports_that_its_level_is_missing_and_matches_nothi
     settled = context.store.revision
     await upkeep.update_conditions(context, client)
     assert context.store.revision == settled
-    assert controlled(context)[0].of_place(ALICE, "list", PODS).schema == "global-default"
+    assert controlled(context)[0].of_resource(ALICE, "list", PODS).schema == "global-default"
