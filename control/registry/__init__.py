@@ -1,8 +1,8 @@
 """The registry of kinds: their schemas, defaults, validation, update rules and table columns.
 
-Everything here is a pure function of its arguments; time, identities and the present state are passed in. A document is
-a parsed JSON object (`dict`). Functions may modify the document they are given (the caller has just decoded
-it and hands it over) and never the ones called `old` or `current`. Every refusal is a `steersman.errors.ApiError`.
+All functions are pure: the time, generated identifiers and the current state are passed in. A document is a parsed JSON
+object (`dict`). A function may modify the document that it receives, but never an argument named `old` or `current`.
+A rejected request raises `steersman.errors.ApiError`.
 
 A write goes through these functions, in this order:
 
@@ -40,7 +40,7 @@ Reads:
 
 `mode` is STRICT, WARN or IGNORE (fieldValidation). `context` is a `Context(now, uid, suffix)`.
 
-A further kind is a further `Resource` in its group's module, and the group's RESOURCES in the list below.
+To add a kind, add a `Resource` to its API group's module, and that module's RESOURCES to the list below.
 """
 
 from __future__ import annotations

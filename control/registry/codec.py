@@ -1,8 +1,8 @@
 """Decodes and encodes JSON documents, and enforces their size limits.
 
-In: JSON only (clients turn YAML into it), of bounded size, depth and number of values, which later code relies on. Out:
-the bytes that the store keeps and every reader gets; they begin with `{"metadata":{"resourceVersion":"","uid":"UID"`,
-and the store writes the revision in there when it applies the write.
+Input is always JSON, because clients convert YAML. Later code relies on the limits on its size, depth and number of
+values. Output is the bytes that are stored and sent to readers. They begin with
+`{"metadata":{"resourceVersion":"","uid":"UID"`, and the store inserts the revision there when it applies the write.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ def parse(data: bytes, mode: str = STRICT) -> tuple[dict[str, Any], list[str]]:
     """Parse a JSON object; return it and the warnings.
 
     Raises:
-        ApiError: 400 for what is not a JSON object, is nested too deep, or (Strict) repeats a key; 413 when too large.
+        ApiError: 400, the body is not a JSON object, is nested too deeply, or (Strict) repeats a key; 413, it is too large.
     """
     document, warnings = parse_value(data, mode)
     if not isinstance(document, dict):
-        raise bad_request(f"the body must be a JSON object, not {_name(document)}")
+        raise bad_request(f"the body must be a JSON object, not {_type_name(document)}")
     return document, warnings
 
 
@@ -56,8 +56,8 @@ def parse_value(data: bytes, mode: str = STRICT) -> tuple[Any, list[str]]:
         raise _too_deep()
     if len(data) > 2 * OBJECT_LIST_LIMIT:  # a shorter body cannot exceed either limit
         _check_counts(value)
-    # A compact body without repeated keys is as long as its own encoding, which costs a microsecond to find out. Only where the
-    # lengths differ (white space, escapes, repeated keys) is it parsed again to check the keys.
+    # A compact body without duplicate keys is exactly as long as its re-encoding, which takes a microsecond to check.
+    # The body is parsed again to look for duplicates only if the lengths differ.
     if mode == IGNORE or len(_encode(value)) == len(data):
         return value, []
     messages = [f'duplicate field "{path[:PATH_LIMIT]}"' for path in duplicate_fields(data)[:CAUSE_LIMIT]]
@@ -73,7 +73,7 @@ class _Metadata(msgspec.Struct, gc=False):
 
 class _Head(msgspec.Struct, gc=False):
     metadata: _Metadata = msgspec.field(default_factory=_Metadata)
-    apiVersion: Any = None  # noqa: N815 - as the document says it
+    apiVersion: Any = None  # noqa: N815 - the JSON field's name
     kind: Any = None
 
 
@@ -92,20 +92,20 @@ def identity(data: bytes) -> dict[str, Any]:
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
             pass
         else:
-            named = {"name": head.metadata.name, "namespace": head.metadata.namespace}
-            return {"apiVersion": head.apiVersion, "kind": head.kind, "metadata": named}
+            metadata = {"name": head.metadata.name, "namespace": head.metadata.namespace}
+            return {"apiVersion": head.apiVersion, "kind": head.kind, "metadata": metadata}
     return parse(data, IGNORE)[0]
 
 
 def encode(document: dict[str, Any]) -> tuple[bytes, int]:
-    """The bytes to store and the offset in them at which the store inserts the revision.
+    """Return the bytes to store and the offset in them at which the store inserts the revision.
 
     Raises:
         ApiError: 413, the document is larger than an object may be.
     """
     metadata = document["metadata"]
     first = {"resourceVersion": "", "uid": metadata["uid"]} if "uid" in metadata else {"resourceVersion": ""}
-    ordered = {"metadata": None, **document}  # it comes first
+    ordered = {"metadata": None, **document}  # puts metadata first
     ordered["metadata"] = {**first, **metadata, "resourceVersion": ""}
     value = _encode(ordered)
     if len(value) > DOCUMENT_LIMIT:
@@ -116,30 +116,30 @@ def encode(document: dict[str, Any]) -> tuple[bytes, int]:
 
 
 def decode_stored(value: bytes) -> dict[str, Any]:
-    """The document of stored bytes."""
+    """Parse stored bytes, without checking limits."""
     return _decode(value)
 
 
 def copy(document: dict[str, Any]) -> dict[str, Any]:
-    """A copy that shares nothing: a trip through bytes, which is faster than a walk."""
+    """Return a deep copy. Encoding and decoding is faster than copying recursively."""
     return _decode(_encode(document))
 
 
 def text(value: Any) -> str:
-    """A value as JSON text."""
+    """Encode a value as JSON text."""
     return _encode(value).decode()
 
 
 def duplicate_fields(data: bytes) -> list[str]:
-    """Paths of the keys that occur twice in one object."""
+    """Return the paths of the keys that occur more than once in the same object."""
     pairs = json.loads(data, object_pairs_hook=_Object)
-    found: list[str] = []
-    _find_repeated(pairs, "", found)
-    return found
+    paths: list[str] = []
+    _find_repeated(pairs, "", paths)
+    return paths
 
 
 class _Object(dict[str, Any]):
-    """A parsed object that remembers which keys came twice."""
+    """A parsed JSON object that records its duplicate keys."""
 
     def __init__(self, pairs: list[tuple[str, Any]]) -> None:
         super().__init__(pairs)
@@ -148,33 +148,33 @@ class _Object(dict[str, Any]):
             self.repeated = [key for key, count in Counter(key for key, _ in pairs).items() if count > 1]
 
 
-def _find_repeated(value: Any, path: str, found: list[str]) -> None:
+def _find_repeated(value: Any, path: str, paths: list[str]) -> None:
     if isinstance(value, _Object):
-        found += [at(path, key) for key in value.repeated]
-        for key, inner in value.items():
-            _find_repeated(inner, at(path, key), found)
+        paths += [at(path, key) for key in value.repeated]
+        for key, child in value.items():
+            _find_repeated(child, at(path, key), paths)
     elif isinstance(value, list):
-        for index, inner in enumerate(value):
-            _find_repeated(inner, at(path, index), found)
+        for index, child in enumerate(value):
+            _find_repeated(child, at(path, index), paths)
 
 
 def _deeper_than(value: Any, limit: int) -> bool:
-    """Level by level, and without empty containers, which managedFields are full of."""
+    """Whether a value is nested deeper than `limit`. Skips empty containers, of which managedFields has many."""
     level = [value]
     for _ in range(limit):
-        below: list[Any] = []
+        next_level: list[Any] = []
         for container in level:
             for member in container.values() if type(container) is dict else container:
                 if member and (type(member) is dict or type(member) is list):
-                    below.append(member)
-        if not below:
+                    next_level.append(member)
+        if not next_level:
             return False
-        level = below
+        level = next_level
     return True
 
 
 def check_depth(document: Any) -> None:
-    """For a document that did not come through `parse`. Raises ApiError 400."""
+    """Enforce the depth limit on a document that did not come from `parse`. Raises ApiError 400."""
     if isinstance(document, dict | list) and _deeper_than(document, DEPTH_LIMIT):
         raise _too_deep()
 
@@ -211,5 +211,5 @@ def _too_deep() -> ApiError:
     return bad_request(f"the body is nested too deeply: at most {DEPTH_LIMIT} levels are accepted")
 
 
-def _name(value: Any) -> str:
+def _type_name(value: Any) -> str:
     return {list: "an array", str: "a string", bool: "a boolean", type(None): "null"}.get(type(value), "a number")

@@ -1,8 +1,8 @@
 """Adds the fields that Go's JSON encoder always writes: non-pointer structs, and fields without `omitempty`.
 
-A container without `resources` is stored with `resources: {}`, a StatefulSet without a service with `serviceName: ""`.
-The schema says which fields these are (`Field.emptiness`). For each definition the paths to them are worked out once,
-so that a document costs a look at the few places where something may have to be written.
+For example, a container without `resources` is stored with `resources: {}`, and a StatefulSet without a service with
+`serviceName: ""`. `Field.emptiness` marks these fields. Their paths are computed once per definition, so completing a
+document visits only the few places where a field may be missing.
 """
 
 from __future__ import annotations
@@ -15,63 +15,62 @@ from control.registry.schemas import Schema
 
 
 class Completion:
-    """What to write in objects of one definition.
+    """Adds the missing zero values to objects of one schema definition.
 
     Attributes:
-        written: fields and their zeros.
-        below: fields in which there may be something to write, with their type.
+        zeros: the name and zero value of each field that is always written.
+        children: the name, schema type and completion of each field whose contents may need completing.
     """
 
-    __slots__ = ("below", "written")
+    __slots__ = ("children", "zeros")
 
     def __init__(self, schema: Schema) -> None:
-        self.written: tuple[tuple[str, Any], ...] = tuple(
+        self.zeros: tuple[tuple[str, Any], ...] = tuple(
             (name, zero_of(field.schema) if field.schema.type == "object" else field.zero)
             for name, field in schema.fields.items()
             if field.emptiness is Emptiness.WRITTEN and not (field.required and field.schema.type != "object")
         )
-        self.below: list[tuple[str, str, Completion]] = []
+        self.children: list[tuple[str, str, Completion]] = []
 
-    def complete(self, document: dict[str, Any], *, but: str = "") -> None:
-        """Write what is missing, in place; `but`: a field that is not written when it is not there."""
-        for name, zero in self.written:
-            if name not in document and name != but:
-                document[name] = _fresh(zero)
-        for name, kind, inner in self.below:
+    def complete(self, document: dict[str, Any], *, skip: str = "") -> None:
+        """Add the missing fields in place, except for the top-level field `skip`."""
+        for name, zero in self.zeros:
+            if name not in document and name != skip:
+                document[name] = _copy_zero(zero)
+        for name, schema_type, child in self.children:
             value = document.get(name)
             if value is None:
                 continue
-            if kind == "object":
-                inner.complete(value)
+            if schema_type == "object":
+                child.complete(value)
             else:
-                for member in value.values() if kind == "map" else value:
-                    inner.complete(member)
+                for member in value.values() if schema_type == "map" else value:
+                    child.complete(member)
 
 
 @cache
 def completion_of(schema: Schema) -> Completion:
-    """The completion of a definition's objects."""
-    made = Completion(schema)
+    completion = Completion(schema)
     for name, field in schema.fields.items():
         member = field.schema.item if field.schema.item is not None else field.schema
-        if member.type == "object" and _is_completed(member, set()):
-            made.below.append((name, field.schema.type, completion_of(member)))
-    return made
+        if member.type == "object" and _needs_completion(member, set()):
+            completion.children.append((name, field.schema.type, completion_of(member)))
+    return completion
 
 
-def _is_completed(schema: Schema, seen: set[str]) -> bool:
-    """Whether anything may have to be written in or below objects of a definition."""
+def _needs_completion(schema: Schema, seen: set[str]) -> bool:
+    """Whether a definition has an always-written field, at any depth."""
     if schema.definition in seen:
         return False
     seen.add(schema.definition)
-    if Completion(schema).written:
+    if Completion(schema).zeros:
         return True
-    inner = (field.schema.item or field.schema for field in schema.fields.values())
-    return any(_is_completed(one, seen) for one in inner if one.type == "object")
+    children = (field.schema.item or field.schema for field in schema.fields.values())
+    return any(_needs_completion(child, seen) for child in children if child.type == "object")
 
 
 def zero_of(schema: Schema) -> dict[str, Any]:
-    """The zero value of a struct."""
+    """Return the zero value of a struct."""
     return {
         name: zero_of(field.schema) if field.schema.type == "object" else field.zero
         for name, field in schema.fields.items()
@@ -79,5 +78,5 @@ def zero_of(schema: Schema) -> dict[str, Any]:
     }
 
 
-def _fresh(zero: Any) -> Any:
-    return {name: _fresh(value) for name, value in zero.items()} if type(zero) is dict else zero
+def _copy_zero(zero: Any) -> Any:
+    return {name: _copy_zero(value) for name, value in zero.items()} if type(zero) is dict else zero

@@ -9,16 +9,16 @@ import msgspec
 
 from steersman.clock import rfc3339
 
-STRICT, WARN, IGNORE = "Strict", "Warn", "Ignore"  # fieldValidation: what an unknown or duplicate field leads to
+STRICT, WARN, IGNORE = "Strict", "Warn", "Ignore"  # fieldValidation: how to treat unknown and duplicate fields
 
 
 class Context(msgspec.Struct, frozen=True):
     """The time and the generated identifiers that a write may use.
 
     Attributes:
-    now: the time that the write carries.
-    uid: metadata.uid of the object, should it be created.
-    suffix: the random end of its name, should metadata.generateName be used.
+        now: the time of the write.
+        uid: the object's metadata.uid, if the write creates it.
+        suffix: the random suffix of its name, if metadata.generateName is used.
     """
 
     now: dt.datetime
@@ -28,10 +28,10 @@ class Context(msgspec.Struct, frozen=True):
     @property
     def timestamp(self) -> str:
         """`now` as metav1.Time."""
-        return _written(int(self.now.timestamp()))
+        return _format_time(int(self.now.timestamp()))
 
 
 @lru_cache(16)
-def _written(second: int) -> str:
-    """A second since 1970 as metav1.Time: hundreds of writes share one."""
+def _format_time(second: int) -> str:
+    """Format a Unix time as metav1.Time. Cached, because hundreds of writes fall in the same second."""
     return rfc3339(dt.datetime.fromtimestamp(second, dt.UTC))

@@ -1,10 +1,10 @@
 """Whether an empty field is kept or omitted, following the JSON tags of Kubernetes' Go structs.
 
-The published schemas say which fields are required, and for most fields that decides it: one that is not required is
-left out when it is empty, the others are always written. They do not distinguish a value from a pointer to one: a
-pointer may be nil, so a zero that it points to was meant (`replicas: 0`), while the zero of a value means that nothing
-was set (`hostPort: 0`). This module lists, by name, the fields that are pointers and the optional fields that are
-always written. Where a name differs between structs, the less common case is listed with its struct.
+For most fields, the published schemas decide: an empty optional field is omitted, and a required field is always
+written. But the schemas do not distinguish Go's values from pointers. A zero behind a pointer is deliberate
+(`replicas: 0`), while the zero of a plain value means "not set" (`hostPort: 0`). This module therefore lists the fields
+that are pointers, and the optional fields that are always written. If fields of the same name differ between structs,
+the less common case is listed as STRUCT.FIELD.
 
 Source: the types of k8s.io/api, k8s.io/apimachinery and k8s.io/apiextensions-apiserver.
 """
@@ -16,11 +16,11 @@ from typing import Any, Final
 
 
 class Emptiness(Enum):
-    """What becomes of a field when it is empty."""
+    """How an empty field is stored."""
 
     KEPT = "as given"  # a pointer: a zero is deliberate, and an unset field is absent
-    OMITTED = "left out"  # a value: zero is the same as nothing
-    WRITTEN = "always there"  # with its zero, if need be
+    OMITTED = "left out"  # a value: zero means unset
+    WRITTEN = "always there"  # an unset field is stored with its zero value
 
 
 def _names(text: str) -> frozenset[str]:
@@ -80,7 +80,7 @@ _NO_POINTERS: Final = _names("""
     RoleRef.apiGroup StatefulSetStatus.replicas Subject.apiGroup VolumeAttachmentSpec.nodeName
 """)
 
-# Structs by value: Go has no way to leave them out.
+# Non-pointer structs, which Go's `omitempty` does not omit.
 _STRUCTS: Final = _names("""
     acceptedNames backend clientConfig conditions current daemonEndpoints deprecatedSource describedObject devices
     involvedObject jobTemplate kubeletEndpoint lastState limitResponse loadBalancer metadata metric names nodeInfo
@@ -127,18 +127,18 @@ _ZEROS: Final[dict[str, Any]] = {"string": "", "integer": 0, "number": 0, "boole
 
 
 def emptiness(definition: str, name: str, kind: str, *, required: bool) -> tuple[Emptiness, Any]:
-    """What becomes of the field `name` of a published definition, and its zero; `kind` is its `Schema.type`."""
+    """Return how an empty field of a published definition is stored, and its zero value. `kind` is its `Schema.type`."""
     package, struct = definition.rsplit(".", 1)
-    here = {f"{struct}.{name}", ".".join((*package.split(".")[-2:], struct, name))}
+    qualified_names = {f"{struct}.{name}", ".".join((*package.split(".")[-2:], struct, name))}
 
-    def among(many: frozenset[str], but: frozenset[str]) -> bool:
-        return not here.isdisjoint(many) or (name in many and here.isdisjoint(but))
+    def is_listed(names: frozenset[str], exceptions: frozenset[str]) -> bool:
+        return not qualified_names.isdisjoint(names) or (name in names and qualified_names.isdisjoint(exceptions))
 
     if kind == "object":
-        return (Emptiness.WRITTEN if among(_STRUCTS, _NO_STRUCTS) else Emptiness.KEPT), {}
-    pointer = among(_POINTERS, _NO_POINTERS)
+        return (Emptiness.WRITTEN if is_listed(_STRUCTS, _NO_STRUCTS) else Emptiness.KEPT), {}
+    pointer = is_listed(_POINTERS, _NO_POINTERS)
     zero = None if pointer else _ZEROS.get(kind)
-    if not here.isdisjoint(_WRITTEN):
+    if not qualified_names.isdisjoint(_WRITTEN):
         return Emptiness.WRITTEN, zero
     if kind in ("array", "map"):
         return (Emptiness.KEPT if required else Emptiness.OMITTED), None

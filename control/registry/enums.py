@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Final
 
-_VALUES: Final[Mapping[str, str]] = {  # by the fields that have them: DEFINITION.FIELD, in io.k8s.api
+_VALUES: Final[Mapping[str, str]] = {  # each key lists fields of io.k8s.api, as DEFINITION.FIELD
     "core.v1.ContainerPort.protocol core.v1.ServicePort.protocol core.v1.EndpointPort.protocol core.v1.PortStatus.protocol "
     "networking.v1.NetworkPolicyPort.protocol discovery.v1.EndpointPort.protocol": "SCTP TCP UDP",
     "core.v1.Container.imagePullPolicy core.v1.EphemeralContainer.imagePullPolicy "
@@ -60,10 +60,10 @@ _VALUES: Final[Mapping[str, str]] = {  # by the fields that have them: DEFINITIO
 
 @cache
 def enum_values() -> Mapping[tuple[str, str], tuple[str, ...]]:
-    """The values by definition ("io.k8s.api.core.v1.PodSpec") and field."""
-    found = {}
+    """Return the values by definition ("io.k8s.api.core.v1.PodSpec") and field."""
+    by_field = {}
     for fields, values in _VALUES.items():
         for field in fields.split():
             definition, _, name = field.rpartition(".")
-            found[f"io.k8s.api.{definition}", name] = tuple(values.split())
-    return found
+            by_field[f"io.k8s.api.{definition}", name] = tuple(values.split())
+    return by_field

@@ -13,14 +13,14 @@ import msgspec
 
 from steersman.errors import ApiError, Cause, invalid
 
-SHOWN_VALUE_LIMIT = 200  # characters of a refused value that a message repeats: enough to recognise, not a flood
+SHOWN_VALUE_LIMIT = 200  # characters of an invalid value that a message quotes: enough to recognize it
 PATH_LIMIT = 4096  # characters after which a path stops growing: a huge key is not copied for each value below it
 CAUSE_LIMIT = 100  # errors or unknown fields that one response names
 DETAIL_LIMIT = 16 << 10  # characters of one error's explanation, which may repeat a pattern or an enum
 
 
 def at(path: str, part: str | int) -> str:
-    """The path of a member of what is at `path`: a field's name, a list's index or a map's key.
+    """Append a field name, list index or map key to a path.
 
     >>> at(at("spec.containers", 0), "image")
     'spec.containers[0].image'
@@ -33,12 +33,12 @@ def at(path: str, part: str | int) -> str:
 
 
 def keyed(path: str, key: str) -> str:
-    """The path of a map's value, as Kubernetes writes it where keys may hold dots: `data[app.properties]`."""
+    """Append a map key in brackets, as Kubernetes does where keys may contain dots: `data[app.properties]`."""
     return f"{path}[{key}]"
 
 
 def format_value(value: Any) -> str:
-    """A refused value as a message repeats it."""
+    """Format an invalid value for an error message, truncating it if it is long."""
     text = msgspec.json.encode(value).decode()
     return text if len(text) <= SHOWN_VALUE_LIMIT else text[:SHOWN_VALUE_LIMIT] + "…"
 
@@ -91,7 +91,7 @@ class ErrorList:
     def too_many(self, path: str, count: int, limit: int) -> None:
         self._add("TooMany", f"Too many: {count}", path, f"must have at most {limit} items")
 
-    # Checks that recur.
+    # Common checks.
 
     def immutable(self, path: str, new: Any, old: Any) -> None:
         """Refuse a change."""
@@ -102,27 +102,27 @@ class ErrorList:
         if value not in supported:
             self.unsupported(path, value, supported)
 
-    def at_least(self, path: str, value: Any, least: int) -> None:
-        if isinstance(value, int) and value < least:
-            self.invalid(path, value, f"must be greater than or equal to {least}")
+    def at_least(self, path: str, value: Any, minimum: int) -> None:
+        if isinstance(value, int) and value < minimum:
+            self.invalid(path, value, f"must be greater than or equal to {minimum}")
 
     def between(self, path: str, value: Any, low: int, high: int) -> None:
         if isinstance(value, int) and not low <= value <= high:
             self.invalid(path, value, f"must be between {low} and {high}, inclusive")
 
     def format(self, path: str, value: Any, why: str | None) -> None:
-        """Report what a format function (see `formats`) returned."""
+        """Add the error that a function from `formats` returned, if any."""
         if why is not None:
             self.invalid(path, value, why)
 
     def refuse(self, kind: str, name: str, group: str) -> None:
-        """Report the collected errors. Raises ApiError Invalid (422) when anything was found."""
+        """Raise ApiError Invalid (422) if any errors were collected."""
         if (error := refusal(kind, name, self, group)) is not None:
             raise error
 
 
 def refusal(kind: str, name: str, errors: ErrorList, group: str = "") -> ApiError | None:
-    """The error that the problems make, or None."""
+    """Return the Invalid error for the collected causes, or None if there are none."""
     causes = errors.causes[:CAUSE_LIMIT]
     if len(errors.causes) > CAUSE_LIMIT:
         causes.append(Cause("FieldValueTooMany", f"only the first {CAUSE_LIMIT} errors are shown"))

@@ -1,6 +1,6 @@
-"""Selectable fields: what a field selector may ask of a kind, and their values in a document.
+"""Validates field selectors, and extracts the values of a document's selectable fields.
 
-Every kind supports metadata.name and metadata.namespace; each `Resource` lists its further ones.
+Every kind supports metadata.name and metadata.namespace. `Resource.selectable` lists a kind's other fields.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from steersman.errors import bad_request
 from steersman.selectors import Selector, parse_fields
 
 # Fields whose value is not simply the value at their path.
-_ELSEWHERE: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
+_SOURCE_PATHS: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("Event", "source"): ("source", "component"),
     ("Job", "status.successful"): ("status", "succeeded"),
 }
-_INSTEAD: Final[Mapping[tuple[str, str], str]] = {  # of an empty value
+_FALLBACK_FIELDS: Final[Mapping[tuple[str, str], str]] = {  # read when the value is empty
     ("Event", "source"): "reportingComponent",
 }
 
@@ -40,28 +40,28 @@ def check(resource: Resource, selector: Selector) -> None:
     """Check that a kind can be selected by all the fields that the selector names.
 
     Raises:
-        ApiError: 400, naming the field and those that there are.
+        ApiError: 400, naming the unsupported field and the supported ones.
     """
-    known = ("metadata.name", "metadata.namespace", *resource.selectable)
+    supported = ("metadata.name", "metadata.namespace", *resource.selectable)
     for requirement in selector.requirements:
-        if requirement.key not in known:
+        if requirement.key not in supported:
             raise bad_request(
-                f"field label not supported: {requirement.key}: {resource.plural} can be selected by {', '.join(known)}"
+                f"field label not supported: {requirement.key}: {resource.plural} can be selected by {', '.join(supported)}"
             )
 
 
 def extract(resource: Resource, document: Mapping[str, Any]) -> dict[str, str]:
-    """The values of a document's selectable fields, as a field selector matches them."""
+    """Return the values of a document's selectable fields, as a field selector matches them."""
     metadata = document["metadata"]
-    found = {"metadata.name": metadata.get("name", ""), "metadata.namespace": metadata.get("namespace", "")}
-    for path, absent in resource.selectable.items():
+    values = {"metadata.name": metadata.get("name", ""), "metadata.namespace": metadata.get("namespace", "")}
+    for path, default in resource.selectable.items():
         value: Any = document
-        for part in _ELSEWHERE.get((resource.kind, path)) or path.split("."):
+        for part in _SOURCE_PATHS.get((resource.kind, path)) or path.split("."):
             value = value.get(part) if isinstance(value, dict) else None
-        if not value and (resource.kind, path) in _INSTEAD:
-            value = document.get(_INSTEAD[resource.kind, path])
+        if not value and (resource.kind, path) in _FALLBACK_FIELDS:
+            value = document.get(_FALLBACK_FIELDS[resource.kind, path])
         if value is None:
-            found[path] = absent
+            values[path] = default
         else:
-            found[path] = str(value).lower() if isinstance(value, bool) else str(value)
-    return found
+            values[path] = str(value).lower() if isinstance(value, bool) else str(value)
+    return values

@@ -32,7 +32,7 @@ _percentage = re.compile(r"[0-9]+%").fullmatch
 
 
 def path_segment(value: str) -> str | None:
-    """One part of a path: names of roles, and whatever else is asked for by a URL."""
+    """Validate a name that only needs to be usable as a URL path segment, such as a role's name."""
     if value in (".", ".."):
         return f"may not be '{value}'"
     for forbidden in ("/", "%"):
@@ -42,7 +42,7 @@ def path_segment(value: str) -> str | None:
 
 
 def dns_label(value: str) -> str | None:
-    """RFC 1123 label: names of containers, volumes, namespaces."""
+    """Validate an RFC 1123 label, such as the name of a container, volume or namespace."""
     if len(value) > LABEL_MAX:
         return too_long(LABEL_MAX)
     if not _label(value):
@@ -54,7 +54,7 @@ def dns_label(value: str) -> str | None:
 
 
 def dns_1035_label(value: str) -> str | None:
-    """RFC 1035 label: names of kinds and versions."""
+    """Validate an RFC 1035 label, such as the name of a kind or version."""
     if len(value) > LABEL_MAX:
         return too_long(LABEL_MAX)
     if not _label_1035(value):
@@ -66,12 +66,12 @@ def dns_1035_label(value: str) -> str | None:
 
 
 def driver_name(value: str) -> str | None:
-    """The name of a CSI driver, or of one for devices: a DNS name, as short as a label."""
+    """Validate the name of a CSI or device driver: a DNS subdomain of at most 63 characters."""
     return too_long(LABEL_MAX) if len(value) > LABEL_MAX else dns_subdomain(value.lower())
 
 
 def config_key(value: str) -> str | None:
-    """A key of a ConfigMap or Secret: it may become a file's name."""
+    """Validate a ConfigMap or Secret key, which may be used as a file name."""
     if len(value) > SUBDOMAIN_MAX:
         return too_long(SUBDOMAIN_MAX)
     if not _config_key(value):
@@ -82,14 +82,14 @@ def config_key(value: str) -> str | None:
 
 
 def env_name(value: str) -> str | None:
-    """An environment variable's name (relaxed since Kubernetes 1.34)."""
+    """Validate an environment variable's name, by the relaxed rules of Kubernetes 1.34."""
     if not _env_name(value):
         return "must consist of printable ASCII characters other than '='"
     return None
 
 
 def port_name(value: str) -> str | None:
-    """RFC 6335 service name: a container port's name."""
+    """Validate a container port's name (an RFC 6335 service name)."""
     if len(value) > PORT_NAME_MAX:
         return too_long(PORT_NAME_MAX)
     if not _port_name(value) or "--" in value:
@@ -119,7 +119,7 @@ def _is_mapped(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:
 
 
 def endpoint_ip(text: str) -> str | None:
-    """Why traffic cannot be sent to an IP address of a pod or a host; None: it can."""
+    """Validate that a well-formed IP address can be a Service endpoint."""
     address = ipaddress.ip_address(text)
     if address.is_unspecified:
         return f"may not be unspecified ({text})"
@@ -147,5 +147,5 @@ def cidr(value: str) -> str | None:
 
 
 def percentage(value: str) -> str | None:
-    """A whole number of per cent: an IntOrString's string form in rolling updates."""
+    """Validate the string form of an IntOrString in a rolling update, such as "25%"."""
     return None if _percentage(value) else "must be an integer or a percentage (e.g. 3 or '25%')"

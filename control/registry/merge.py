@@ -1,7 +1,7 @@
-"""Changing an object by a patch or a manifest: the entry to `patches` and `strategic`.
+"""Applies a patch or a manifest to an object, using `patches` and `strategic`.
 
-The result has passed the same structural check and got the same defaults as a document sent whole; what the change may
-do is decided afterwards by `strategy.prepare_update`, as for any update.
+The result is normalized and defaulted like the body of an update. `strategy.prepare_update` then decides whether the
+change is allowed.
 
 `three_way_apply` keeps the manifest in the annotation that `kubectl apply` uses, so that both clients may be used on
 the same object.
@@ -67,7 +67,7 @@ def apply_patch(
             raise bad_request(f"patch format {patch_type!r} is unknown: use {JSON}, {MERGE} or {STRATEGIC}")
     if not isinstance(result, dict):
         raise _invalid_patch(patch, "the result of the patch is not a JSON object")
-    # A strategic patch is read as the kind's own, whatever it calls itself; Ansible's k8s_scale relies on it.
+    # A strategic patch's own apiVersion and kind are ignored. Ansible's k8s_scale relies on this.
     if patch_type != STRATEGIC:
         _check_type(resource, result)
     result["apiVersion"], result["kind"] = resource.api_version, resource.kind
@@ -102,7 +102,7 @@ def _check_type(resource: Resource, result: Document) -> None:
 
 
 def _invalid_patch(patch: bytes, why: str) -> ApiError:
-    """The error for a patch whose result is not an object of the kind."""
+    """Return the error for a patch whose result is not an object of the kind."""
     text = patch[: SHOWN_VALUE_LIMIT + 1].decode(errors="replace")
     message = text if len(text) <= SHOWN_VALUE_LIMIT else text[:SHOWN_VALUE_LIMIT] + "…"
     return ApiError(
@@ -115,42 +115,42 @@ def _invalid_patch(patch: bytes, why: str) -> ApiError:
 def three_way_apply(
     resource: Resource, current: Mapping[str, Any] | None, manifest: Document, mode: str = STRICT
 ) -> tuple[Document, list[str]]:
-    """Make the object what a manifest asks for; return the document, ready for `prepare_update` or (current is None)
-    `prepare_create`, and the warnings.
+    """Apply a manifest as client-side `kubectl apply` does. Return the resulting document and the warnings.
 
-    `manifest` is a parsed body (`codec.parse`) with its namespace in place.
+    `manifest` is a parsed body (`codec.parse`) whose namespace is set. The result is ready for `prepare_update`, or for
+    `prepare_create` if `current` is None.
 
     Raises:
         ApiError: 400, the manifest does not fit the schema.
     """
-    # Refuse what is wrong with the manifest itself.
+    # Check the manifest's own structure before merging.
     warnings = resource.normalize_and_default(codec.copy(manifest), mode)
-    wanted = codec.copy(manifest)
-    wanted["metadata"] = wanted.get("metadata") or {}
-    annotations = dict(wanted["metadata"].get("annotations") or {})
+    desired = codec.copy(manifest)
+    desired["metadata"] = desired.get("metadata") or {}
+    annotations = dict(desired["metadata"].get("annotations") or {})
     annotations.pop(LAST_APPLIED, None)
-    wanted["metadata"]["annotations"] = annotations
-    applied_text = last_applied_text(wanted)
+    desired["metadata"]["annotations"] = annotations
+    applied_text = last_applied_text(desired)
     annotations[LAST_APPLIED] = applied_text
     if current is None:
-        result = strategic.apply_three_way(resource.schema, {}, wanted, {})
+        result = strategic.apply_three_way(resource.schema, {}, desired, {})
     else:
         live = codec.copy(dict(current))
         last, problem = last_applied(live)
         if problem:
             warnings.append(problem)
-        result = strategic.apply_three_way(resource.schema, last, wanted, live)
+        result = strategic.apply_three_way(resource.schema, last, desired, live)
     resource.normalize_and_default(result, IGNORE)
     return result, warnings
 
 
 def last_applied_text(manifest: Document) -> str:
-    """The annotation's value for a manifest, the same bytes as kubectl's."""
+    """Return the annotation's value for a manifest, the same bytes as kubectl's."""
     return go_json(manifest) + "\n"
 
 
 def last_applied(document: Mapping[str, Any]) -> tuple[Document, str]:
-    """The manifest that was applied last, and what is wrong with it: nothing, or why removals can't be seen."""
+    """Return the last applied manifest and a warning. The warning is empty unless the annotation is missing or invalid."""
     name = document["metadata"]["name"]
     text = document["metadata"].get("annotations", {}).get(LAST_APPLIED)
     if text is None:
@@ -171,6 +171,6 @@ def last_applied(document: Mapping[str, Any]) -> tuple[Document, str]:
             ),
         )
     if isinstance(manifest.get("metadata"), dict):
-        for held in ("name", "namespace"):
-            manifest["metadata"].pop(held, None)
+        for field_name in ("name", "namespace"):
+            manifest["metadata"].pop(field_name, None)
     return manifest, ""

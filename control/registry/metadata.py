@@ -1,8 +1,8 @@
-"""metadata: who may set which part of it, and what it may hold (meta/v1 ObjectMeta).
+"""Fills in and validates an object's metadata (meta/v1 ObjectMeta).
 
-Writers: the server alone writes uid, resourceVersion, generation, creationTimestamp, deletionTimestamp,
-deletionGracePeriodSeconds and managedFields; clients write name, generateName and namespace once, and labels,
-annotations, finalizers and ownerReferences at any time (no new finalizers on an object being deleted).
+Only the server writes uid, resourceVersion, generation, creationTimestamp, deletionTimestamp,
+deletionGracePeriodSeconds and managedFields. Clients set name, generateName and namespace on creation. They may change
+labels, annotations, finalizers and ownerReferences at any time, but may not add finalizers to a terminating object.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from control.registry.context import Context
 from control.registry.fielderrors import ErrorList, at
 
 ANNOTATIONS_LIMIT: Final = 256 << 10  # bytes of all keys and values together: Kubernetes' limit
-NAME_BASE_MAX: Final = 58  # of generateName that a generated name keeps: 63 less 5 random characters
-GENERATED_SUFFIX: Final = 5
+NAME_BASE_MAX: Final = 58  # characters of generateName that are used: 63 minus the random suffix
+NAME_SUFFIX_LENGTH: Final = 5
 STANDARD_FINALIZERS: Final = ("kubernetes", "orphan", "foregroundDeletion")
 
 DUPLICATE_OWNERS_WARNING: Final = (
@@ -51,7 +51,7 @@ CARRIED_OVER: Final = (
 
 
 def fill_for_create(metadata: dict[str, Any], context: Context) -> None:
-    """Give a new object its identity; what only the server may set and a client sent is dropped."""
+    """Set a new object's uid, creation time and generated name. Drop any server-owned fields that the client sent."""
     if not SERVER_FIELDS.isdisjoint(metadata):
         for name in SERVER_FIELDS:
             metadata.pop(name, None)
@@ -62,12 +62,12 @@ def fill_for_create(metadata: dict[str, Any], context: Context) -> None:
 
 
 def generated_name(base: str, suffix: str) -> str:
-    """The name that generateName leads to: its first 58 characters and the random suffix."""
-    return base[:NAME_BASE_MAX] + suffix[:GENERATED_SUFFIX]
+    """Return the first 58 characters of generateName, followed by the random suffix."""
+    return base[:NAME_BASE_MAX] + suffix[:NAME_SUFFIX_LENGTH]
 
 
 def fill_for_update(metadata: dict[str, Any], old: Mapping[str, Any]) -> None:
-    """Carry over what only the server may set."""
+    """Copy the server-owned fields and generateName from the stored object."""
     for name in CARRIED_OVER:
         if name in old:
             metadata[name] = old[name]
@@ -80,31 +80,33 @@ def fill_for_update(metadata: dict[str, Any], old: Mapping[str, Any]) -> None:
 def dedup_owner_references(metadata: dict[str, Any]) -> list[str]:
     """Remove duplicate owner references; return the warnings."""
     owners = metadata.get("ownerReferences") or ()
-    kept = {frozenset(owner.items()): owner for owner in owners}
-    if len(kept) == len(owners):
+    unique = {frozenset(owner.items()): owner for owner in owners}
+    if len(unique) == len(owners):
         return []
-    metadata["ownerReferences"] = list(kept.values())
-    uids = Counter(owner.get("uid", "") for owner in owners) - Counter(owner.get("uid", "") for owner in kept.values())
+    metadata["ownerReferences"] = list(unique.values())
+    uids = Counter(owner.get("uid", "") for owner in owners) - Counter(
+        owner.get("uid", "") for owner in unique.values()
+    )
     return [DUPLICATE_OWNERS_WARNING.format(uids=", ".join(uids))]
 
 
 def validate(
     metadata: Mapping[str, Any], namespaced: bool, name_format: Format, errors: ErrorList, *, custom: bool = False
 ) -> None:
-    """Check everything in metadata that a client may set; `custom`: of an object of a custom kind."""
+    """Validate the metadata fields that clients may set. `custom` is true for a custom resource."""
     name, base = metadata.get("name", ""), metadata.get("generateName", "")
-    if base and (why := name_format(base.rstrip("-.") or "-")):
-        errors.invalid("metadata.generateName", base, why)
+    if base and (problem := name_format(base.rstrip("-.") or "-")):
+        errors.invalid("metadata.generateName", base, problem)
     if not name:
         errors.required("metadata.name", "name or generateName is required")
-    elif why := name_format(name):
-        errors.invalid("metadata.name", name, why)
+    elif problem := name_format(name):
+        errors.invalid("metadata.name", name, problem)
     namespace = metadata.get("namespace", "")
     if namespaced:
         if not namespace:
             errors.required("metadata.namespace")
-        elif why := formats.dns_label(namespace):
-            errors.invalid("metadata.namespace", namespace, why)
+        elif problem := formats.dns_label(namespace):
+            errors.invalid("metadata.namespace", namespace, problem)
     elif namespace:
         errors.forbidden("metadata.namespace", "not allowed on this type")
     if "labels" in metadata:
@@ -119,17 +121,17 @@ def validate(
 
 def validate_labels(labels: Mapping[str, str], path: str, errors: ErrorList) -> None:
     for key, value in labels.items():
-        if why := formats.qualified_name(key):
-            errors.invalid(path, key, why)
-        if why := formats.label_value(value):
-            errors.invalid(path, value, why)
+        if problem := formats.qualified_name(key):
+            errors.invalid(path, key, problem)
+        if problem := formats.label_value(value):
+            errors.invalid(path, value, problem)
 
 
 def validate_annotations(annotations: Mapping[str, str], path: str, errors: ErrorList) -> None:
     size = 0
     for key, value in annotations.items():
-        if why := formats.qualified_name(key.lower()):
-            errors.invalid(path, key, why)
+        if problem := formats.qualified_name(key.lower()):
+            errors.invalid(path, key, problem)
         size += len(key.encode()) + len(value.encode())
     if size > ANNOTATIONS_LIMIT:
         errors.too_long(path, ANNOTATIONS_LIMIT)
@@ -167,7 +169,7 @@ def _validate_owners(owners: Any, errors: ErrorList) -> None:
 
 
 def validate_update(metadata: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check what may not change, beyond what `fill_for_update` carries over."""
+    """Reject a changed name or namespace, and new finalizers on a terminating object."""
     errors.immutable("metadata.name", metadata.get("name", ""), old.get("name", ""))
     errors.immutable("metadata.namespace", metadata.get("namespace", ""), old.get("namespace", ""))
     if old.get("deletionTimestamp"):

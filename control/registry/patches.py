@@ -1,4 +1,4 @@
-"""The two generic patches: JSON patch (RFC 6902) and JSON merge patch (RFC 7386). Neither knows schemas."""
+"""Applies a JSON patch (RFC 6902). This format does not use the object's schema."""
 
 from __future__ import annotations
 
@@ -11,23 +11,22 @@ from steersman.errors import ApiError, bad_request, too_large
 
 OPERATIONS_MAX: Final = 10_000  # of one JSON patch: Kubernetes' limit
 INDEX_DIGITS_MAX: Final = 9  # more than any list's length has
-# Bytes that "copy" operations of one patch may add, which could double at each step.
+# Bytes that the "copy" operations of one patch may add. Without a limit, each could double the document's size.
 COPIED_MAX: Final = 2 * DOCUMENT_LIMIT
-# parts of a path: operations above this level cannot build on each other to nest without end
+# Operations whose paths have at most this many segments cannot combine to nest a document without limit.
 SAFE_PATH_DEPTH: Final = 10
 
 
 class PatchError(ValueError):
-    """An operation can't be done on this document."""
+    """An operation cannot be applied to this document."""
 
 
 def json_patch(document: Any, operations: Any) -> Any:
     """Apply a JSON patch to `document`, in place where possible; return the result.
 
     Raises:
-        ApiError: 400, it is not a JSON patch; 413, it has too many operations; 422, an operation can't be done or a
-        test failed: nothing was changed
-            that the caller should keep.
+        ApiError: 400, it is not a JSON patch; 413, it has too many operations; 422, an operation or a test failed.
+            After an error, the document may be partly changed and must be discarded.
     """
     if not isinstance(operations, list):
         raise bad_request("a JSON patch must be an array of operations")
@@ -36,7 +35,7 @@ def json_patch(document: Any, operations: Any) -> Any:
     copied = 0
     for index, operation in enumerate(operations):
         try:
-            document, added = _operate(document, operation)
+            document, added = _apply_operation(document, operation)
         except PatchError as error:
             raise ApiError("Invalid", f"cannot apply the patch: operation {index}: {error}") from None
         except RecursionError:
@@ -52,8 +51,8 @@ def json_patch(document: Any, operations: Any) -> Any:
     return document
 
 
-def _operate(document: Any, operation: Any) -> tuple[Any, int]:
-    """One operation: the new document and how many bytes it copied."""
+def _apply_operation(document: Any, operation: Any) -> tuple[Any, int]:
+    """Apply one operation. Return the new document and the number of bytes copied."""
     if not isinstance(operation, dict):
         raise PatchError("must be an object with op and path")
     kind = operation.get("op")
@@ -65,10 +64,10 @@ def _operate(document: Any, operation: Any) -> tuple[Any, int]:
             return _add(document, path, _value(operation)), 0
         case "remove":
             return _remove(document, path)[0], 0
-        case "replace":  # also what is not there: an object's empty fields are left out
+        case "replace":  # also accepts a missing field, because empty fields are not stored
             return (_value(operation) if not path else _set(document, path, _value(operation))), 0
         case "test":
-            if not _same(_find_member(document, path), _value(operation)):
+            if not _json_equal(_find_member(document, path), _value(operation)):
                 raise PatchError(f"test failed: the value at {operation['path']} is different")
             return document, 0
     source = _pointer(operation, "from")
@@ -77,70 +76,71 @@ def _operate(document: Any, operation: Any) -> tuple[Any, int]:
             raise PatchError(f"{operation['from']} cannot be moved into itself")
         document, value = _remove(document, source)
         return _add(document, path, value), 0
-    packed = msgspec.json.encode(_find(document, source))
-    return _add(document, path, msgspec.json.decode(packed)), len(packed)
+    encoded = msgspec.json.encode(_find(document, source))
+    return _add(document, path, msgspec.json.decode(encoded)), len(encoded)
 
 
 def _value(operation: dict[str, Any]) -> Any:
-    """An operation's value; null if it has none, as in Kubernetes, since Go's clients omit an empty one."""
+    """Return an operation's value. A missing value is null, as in Kubernetes, because Go clients omit empty values."""
     return operation.get("value")
 
 
 def _pointer(operation: dict[str, Any], name: str) -> list[str]:
-    """The parts of a JSON pointer (RFC 6901)."""
+    """Split the operation's JSON pointer `name` (RFC 6901) into its segments."""
     text = operation.get(name)
     if not isinstance(text, str) or (text and not text.startswith("/")):
         raise PatchError(f"{name} must be a JSON pointer such as /spec/replicas")
     return [part.replace("~1", "/").replace("~0", "~") for part in text.split("/")[1:]]
 
 
-def _index(members: list[Any], part: str, *, end: bool) -> int:
-    """A list's index; with `end`, the place after the last member counts. Negative ones count from the end, as
-    Kubernetes has it.
+def _index(members: list[Any], part: str, *, allow_end: bool) -> int:
+    """Parse a list index. A negative index counts from the end, as in Kubernetes.
+
+    With `allow_end`, the position after the last item is also valid.
     """
-    if part == "-" and end:
+    if part == "-" and allow_end:
         return len(members)
     if part.startswith("-") and part[1:].isdigit() and part[1:].isascii() and len(part) <= INDEX_DIGITS_MAX:
-        index = len(members) + end + int(part)
+        index = len(members) + allow_end + int(part)
         if index < 0 or part[1] == "0":
             raise PatchError(f"index {part} is out of range for a list of {len(members)} items")
         return index
     if not part.isascii() or not part.isdigit() or (part[0] == "0" and part != "0") or len(part) > INDEX_DIGITS_MAX:
         raise PatchError(f"{part!r} is not a valid list index")
     index = int(part)
-    if index >= len(members) + end:
+    if index >= len(members) + allow_end:
         raise PatchError(f"index {part} is out of range for a list of {len(members)} items")
     return index
 
 
-def _step(holder: Any, part: str) -> Any:
-    if isinstance(holder, dict):
-        if part not in holder:
+def _child(parent: Any, part: str) -> Any:
+    if isinstance(parent, dict):
+        if part not in parent:
             raise PatchError(f"the path does not exist: missing key {part!r}")
-        return holder[part]
-    if isinstance(holder, list):
-        return holder[_index(holder, part, end=False)]
+        return parent[part]
+    if isinstance(parent, list):
+        return parent[_index(parent, part, allow_end=False)]
     raise PatchError(f"the path does not exist: the parent of {part!r} is not an object or a list")
 
 
 def _find(document: Any, path: list[str]) -> Any:
     for part in path:
-        document = _step(document, part)
+        document = _child(document, part)
     return document
 
 
 def _find_member(document: Any, path: list[str]) -> Any:
-    """The value at a path; None for an object's field that is not there."""
-    holder = _find(document, path[:-1])
-    return holder.get(path[-1]) if path and isinstance(holder, dict) else _find(holder, path[-1:])
+    """Return the value at a path, or None if the last segment is a missing field of an object."""
+    parent = _find(document, path[:-1])
+    return parent.get(path[-1]) if path and isinstance(parent, dict) else _find(parent, path[-1:])
 
 
 def _set(document: Any, path: list[str], value: Any) -> Any:
-    holder = _find(document, path[:-1])
-    if isinstance(holder, list):
-        holder[_index(holder, path[-1], end=False)] = value
-    elif isinstance(holder, dict):
-        holder[path[-1]] = value
+    parent = _find(document, path[:-1])
+    if isinstance(parent, list):
+        parent[_index(parent, path[-1], allow_end=False)] = value
+    elif isinstance(parent, dict):
+        parent[path[-1]] = value
     else:
         raise PatchError(f"the path does not exist: the parent of {path[-1]!r} is not an object or a list")
     return document
@@ -149,11 +149,11 @@ def _set(document: Any, path: list[str], value: Any) -> Any:
 def _add(document: Any, path: list[str], value: Any) -> Any:
     if not path:
         return value
-    holder = _find(document, path[:-1])
-    if isinstance(holder, list):
-        holder.insert(_index(holder, path[-1], end=True), value)
-    elif isinstance(holder, dict):
-        holder[path[-1]] = value
+    parent = _find(document, path[:-1])
+    if isinstance(parent, list):
+        parent.insert(_index(parent, path[-1], allow_end=True), value)
+    elif isinstance(parent, dict):
+        parent[path[-1]] = value
     else:
         raise PatchError(f"cannot add {path[-1]!r}: its parent is not an object or a list")
     return document
@@ -162,20 +162,20 @@ def _add(document: Any, path: list[str], value: Any) -> Any:
 def _remove(document: Any, path: list[str]) -> tuple[Any, Any]:
     if not path:
         raise PatchError("the whole document cannot be removed")
-    holder, value = _find(document, path[:-1]), _find(document, path)
-    if isinstance(holder, list):
-        del holder[_index(holder, path[-1], end=False)]
+    parent, value = _find(document, path[:-1]), _find(document, path)
+    if isinstance(parent, list):
+        del parent[_index(parent, path[-1], allow_end=False)]
     else:
-        del holder[path[-1]]
+        del parent[path[-1]]
     return document, value
 
 
-def _same(left: Any, right: Any) -> bool:
-    """Equality in JSON's sense: true is not 1."""
+def _json_equal(left: Any, right: Any) -> bool:
+    """Compare two JSON values. Unlike in Python, true does not equal 1."""
     if isinstance(left, bool) or isinstance(right, bool):
         return left is right
     if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_same(left[key], right[key]) for key in left)
+        return left.keys() == right.keys() and all(_json_equal(left[key], right[key]) for key in left)
     if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(_same, left, right))
+        return len(left) == len(right) and all(map(_json_equal, left, right))
     return bool(left == right)

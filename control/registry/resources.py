@@ -1,9 +1,8 @@
 """`Resource` describes a kind to the server, and `Registry` finds a resource by any of its names.
 
-A kind is declared in its API group's module (core, apps, …) as one `Resource` value: its names, and the few functions
-that are its
-own: defaults, validation, what create and update reset, table columns. The machinery (strategy, merge, tables, fields)
-reads only this value, so a further kind is a further value, and custom kinds can be made at run time.
+Each kind is one `Resource` in its API group's module (core, apps, …). It holds the kind's names, table columns, and
+functions for defaulting, validation, create and update. The generic code (strategy, merge, tables, fields) works from
+the `Resource`, so adding a kind means adding a value, and custom kinds can be added at run time.
 """
 
 from __future__ import annotations
@@ -34,40 +33,39 @@ class Column:
     """A table's column; priority 0 is always shown, 1 only in wide output."""
 
     name: str
-    type: str = "string"  # "string", "integer", "date", …: OpenAPI's
+    type: str = "string"  # an OpenAPI type: "string", "integer", "date", …
     description: str = ""
     priority: int = 0
     format: str = ""  # "name" marks the column that names the object
 
 
 def _no_change(_: Document) -> None:
-    """Kinds without defaults, or nothing to reset."""
+    """Leave the document unchanged."""
 
 
 def _no_update(_new: Document, _old: Document) -> None:
-    """Kinds that carry nothing over."""
+    """Copy nothing from the old object."""
 
 
 def _no_record(_new: Document, _old: Document, _timestamp: str) -> None:
-    """Kinds that record no time of a change."""
+    """Record no transition time."""
 
 
 def _all_valid(_: Document, __: ErrorList) -> None:
-    """Kinds whose schema says it all."""
+    """Accept every object that matches its schema."""
 
 
 def _no_warnings(_document: Document, _old: Document | None) -> list[str]:
-    """Kinds without warnings."""
     return []
 
 
 def _all_updates_valid(_new: Document, _old: Document, _problems: ErrorList) -> None:
-    """Kinds in which every field may change."""
+    """Allow every field to change."""
 
 
 @dataclass(frozen=True, slots=True)
 class ScalePaths:
-    """Where the numbers of a Scale are in a document; `selector` holds a label selector as text."""
+    """The paths of a document's replica counts, and of its label selector in string form."""
 
     spec: tuple[str, ...]
     status: tuple[str, ...]
@@ -75,33 +73,33 @@ class ScalePaths:
 
 
 class Conversion(Protocol):
-    """How a kind's stored documents become documents of one of its versions, and back.
+    """Converts documents between their stored form and one served version.
 
-    Stored documents may be of another version, or of an older schema of this one. Both ways may ask a webhook, so they are
-    asynchronous; what comes in is the callee's to change.
+    A stored document may have another version, or an older schema of this version. Conversion is asynchronous because
+    it may call a webhook. It may modify its input.
     """
 
     def is_stored_as_served(self, value: bytes) -> bool:
-        """Whether stored bytes are already what is shown, so that they can be handed on."""
+        """Whether stored bytes can be served without conversion."""
         ...
 
     async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Stored documents in the representation of this version. Raises ApiError."""
+        """Convert stored documents to this version. Raises ApiError."""
         ...
 
     async def to_storage(self, document: Document) -> Document:
-        """A document of this version in the stored representation. Raises ApiError."""
+        """Convert a document of this version to the storage version. Raises ApiError."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class SubresourceUpdate:
-    """A subresource by which a part of an object is updated.
+    """A subresource that updates part of an object.
 
     Attributes:
-        prepare: builds what is stored from the sent document, the old object and the time (RFC 3339); it may modify the
-            sent document.
-        validate: checks of the result against the old object.
+        prepare: returns the object to store, given the request's document, the old object and the time (RFC 3339). It
+            may modify the request's document.
+        validate: validates the result against the old object.
     """
 
     prepare: Callable[[Document, Document, str], Document]
@@ -113,22 +111,23 @@ class Resource:
     """One kind at one version.
 
     Attributes:
-        default: fills in what the client left out, in place; the same for create, update and patch.
-        prepare_for_create: resets on create what clients may not set, beyond metadata and status.
-        prepare_for_update: takes over from the old object what an update may leave out or may not touch, in place.
-        record_change: notes in the new object when something changed, given the old one and the time (RFC 3339).
-        validate: semantic checks of a whole object (structure and metadata are checked before).
-        validate_update: checks of what may change.
-        validate_status: checks of a status update.
-        warn: the warnings about a valid object; gets the old one when its spec changed, None when it is new.
-        subresource_updates: subresources that update a part of the object, other than a plain `status`.
-        columns, row: the table that `get` prints: cells in the order of the columns, given the document and the time.
-        selectable: dotted paths that field selectors may name, beyond metadata.name and metadata.namespace, and the value
-            that stands for an absent field.
-        graceful: whether deletion waits for someone to stop what runs (pods).
-        before_delete: marks a document that is to be deleted, given the time: with a finalizer, a condition.
-        hub, conversion: of a kind with several versions one is stored (the hub); requests of another version are carried
-            out in that version and converted where bytes enter and leave the store (`control.api.conversion`).
+        default: sets defaults in place. Used for create, update and patch.
+        prepare_for_create: resets the fields that clients may not set, other than metadata and status.
+        prepare_for_update: copies fields that an update may omit, or may not change, from the old object.
+        record_change: sets transition times in the new object, given the old object and the time (RFC 3339).
+        validate: validates a whole object. Its structure and metadata have already been checked.
+        validate_update: validates the change from the old object.
+        validate_status: validates a status update.
+        warn: returns warnings for a valid object that is new or whose spec changed. Also receives the old object, or
+            None.
+        subresource_updates: subresources that update part of the object, other than a plain `status`.
+        columns, row: the table that `get` prints. `row` returns one cell per column, given the document and the time.
+        selectable: the dotted paths that field selectors support besides metadata.name and metadata.namespace. Each
+            maps to the value that is used when the field is absent.
+        graceful: whether deletion has a grace period (pods).
+        before_delete: adds a finalizer or condition to a document that is being deleted, given the time.
+        hub, conversion: a kind with several versions stores only one, the hub. A request for another version is handled
+            in that version, and converted when it reads or writes the store (`control.api.conversion`).
     """
 
     group: str
@@ -156,29 +155,29 @@ class Resource:
     row: Callable[[Document, Any], list[Any]] | None = None
     selectable: Mapping[str, str] = field(default_factory=dict)
     has_generation: bool = False
-    generation_counts_annotations: bool = False  # of what hands its annotations on
+    generation_counts_annotations: bool = False  # for kinds that copy their annotations to their dependents
     graceful: bool = False
     unconditional_update: bool = True  # whether an update may leave resourceVersion out
-    create_on_update: bool = False  # whether an update of what does not exist creates it
-    status_metadata: tuple[str, ...] = ("labels", "annotations")  # what a status update may change beside the status
-    propagation: str | None = ""  # of a deletion that names none; None: it owns nothing, whatever is named
-    definition: str = ""  # definition's name; empty: the published one of this kind
-    openapi: Mapping[str, Any] | None = None  # of a kind that is not published: its schema, OpenAPI v3
-    hub: Resource | None = None  # the version that is stored, and gives the keys; None: this one
-    conversion: Conversion | None = None  # None: stored bytes are shown as they are
+    create_on_update: bool = False  # whether updating a missing object creates it
+    status_metadata: tuple[str, ...] = ("labels", "annotations")  # metadata that a status update may change
+    propagation: str | None = ""  # the default propagationPolicy; None: the kind has no dependents and ignores it
+    definition: str = ""  # the schema definition's name; empty: look it up by kind
+    openapi: Mapping[str, Any] | None = None  # the OpenAPI v3 schema, if Kubernetes publishes none
+    hub: Resource | None = None  # the storage version, which also determines the store keys; None: this version
+    conversion: Conversion | None = None  # None: stored bytes need no conversion
     status_is_data: bool = False  # whether status is written like any field: custom kinds without the subresource
-    ratchets: bool = False  # whether `validate_update` checks the whole object, sparing what stays as it was
-    strategic: bool = True  # whether strategic merge patches are understood
-    scale_paths: ScalePaths | None = None  # where a Scale's numbers are, if not at the usual paths
+    ratchets: bool = False  # whether `validate_update` validates the whole object, except for unchanged fields
+    strategic: bool = True  # whether strategic merge patches are supported
+    scale_paths: ScalePaths | None = None  # None: the scale subresource uses the standard fields
     before_delete: Callable[[Document, str], None] = field(default=lambda _document, _timestamp: None)
     deprecation: str = ""  # the warning for clients that request this version over REST, or write it
-    virtual: bool = False  # whether nothing is stored: `control.api.virtual` answers
+    virtual: bool = False  # whether the kind is served by `control.api.virtual` instead of being stored
 
-    # What follows from the fields is worked out once: every request asks for it, many times.
+    # Derived values are cached, because every request reads them many times.
 
     @cached_property
     def api_version(self) -> str:
-        """ "v1" or "apps/v1"."""
+        """The apiVersion, such as "v1" or "apps/v1"."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @cached_property
@@ -192,32 +191,31 @@ class Resource:
 
     @cached_property
     def prefix(self) -> str:
-        """The store's keys of this kind begin with it."""
+        """The prefix of this kind's store keys."""
         stored = self.hub or self
         return f"/{stored.group or 'core'}/{stored.plural}/"
 
     @property
     def served_as_stored(self) -> bool:
-        """Whether stored bytes are always what is shown."""
+        """Whether stored bytes never need conversion."""
         return self.conversion is None
 
     def key(self, namespace: str, name: str) -> str:
-        """The store's key of an object."""
+        """Return an object's store key."""
         return f"{self.prefix}{namespace}/{name}" if self.namespaced else f"{self.prefix}{name}"
 
     def namespace_prefix(self, namespace: str) -> str:
-        """The store's keys of this kind in one namespace (empty: in all) begin with it."""
+        """Return the prefix of this kind's store keys in a namespace, or in all namespaces if it is empty."""
         return f"{self.prefix}{namespace}/" if self.namespaced and namespace else self.prefix
 
     @cached_property
     def schema(self) -> schemas.Schema:
-        """The kind's tree."""
         published = schemas.published()
         return published.schema(self.definition or published.definition_of(self.group, self.version, self.kind))
 
     @cached_property
     def check(self) -> jsonschema_rs.Draft4Validator:
-        """The compiled check of the kind's final form."""
+        """A compiled validator that accepts only documents that are already normalized."""
         return schemas.compile_check(self.schema)
 
     @cached_property
@@ -232,7 +230,7 @@ class Resource:
 
     @cached_property
     def ownership(self) -> managedfields.Kind:
-        """The kind as the rules of ownership see it, at this version alone."""
+        """The kind's description for tracking managed fields, without conversion to other versions."""
         return managedfields.Kind(self.api_version, self.shape, self.has_status, self.status_metadata)
 
     def decode(self, data: bytes, mode: str = STRICT) -> tuple[Document, list[str]]:
@@ -242,15 +240,15 @@ class Resource:
             ApiError: 400 or 413, as `codec.parse` and `normalize_and_default`; another kind's document is a 400.
         """
         document, messages = codec.parse(data, WARN if mode == STRICT else mode)
-        found = document.setdefault("apiVersion", self.api_version), document.setdefault("kind", self.kind)
-        if found != (self.api_version, self.kind):
+        body_type = document.setdefault("apiVersion", self.api_version), document.setdefault("kind", self.kind)
+        if body_type != (self.api_version, self.kind):
             raise bad_request(
-                f"the body is a {shown_kind(*found)}, but the request is for {shown_kind(self.api_version, self.kind)}"
+                f"the body is a {_format_kind(*body_type)}, but the request is for {_format_kind(self.api_version, self.kind)}"
             )
         return document, self.normalize_parsed(document, mode, messages)
 
     def normalize_parsed(self, document: Document, mode: str, messages: list[str]) -> list[str]:
-        """As `normalize_and_default`, with what parsing found (repeated fields), so that one refusal lists every problem."""
+        """Like `normalize_and_default`, but also report the parser's `messages`, so that one error lists every problem."""
         unknown = self.normalize_and_default(document, WARN if mode == STRICT else mode)
         messages = [*messages, *sorted(unknown)] if self.is_custom else [*unknown, *messages]
         if messages and mode == STRICT:
@@ -272,10 +270,10 @@ class Resource:
             if name in metadata and not metadata[name]:
                 del metadata[name]
         if metadata.get("resourceVersion") == "0":
-            del metadata["resourceVersion"]  # Go's zero: it names no revision
+            del metadata["resourceVersion"]  # "0" means unset
         self.default(document)
         if self.completion is not None:
-            self.completion.complete(document, but="status")  # a missing status is not for this writer to create
+            self.completion.complete(document, skip="status")  # a missing status must stay missing
         return warnings
 
     @cached_property
@@ -289,12 +287,12 @@ class Resource:
         return None if self.is_custom else Serializer(self.api_version, self.kind, self.schema)
 
     def empty_status(self) -> Document:
-        """The status of an object that nobody has looked at yet: Go's structs are always there, with their zeros."""
+        """Return the status of a new object: the zero value of its Go struct."""
         field = self.schema.fields.get("status")
         return {} if field is None or self.is_custom else zero_of(field.schema)
 
     def normalize(self, document: Document, mode: str = STRICT, *, partial: bool = False) -> list[str]:
-        """As `normalize_and_default`, without defaults: what a client wrote, in its canonical form."""
+        """Like `normalize_and_default`, but without setting defaults."""
         try:
             return structure.normalize(self.schema, self.check, document, mode, partial=partial)
         except structure.DecodingError as error:
@@ -303,39 +301,38 @@ class Resource:
             ) from None
 
     def set_namespace(self, document: Document, namespace: str) -> None:
-        """Set the namespace: the request's where the document names none.
+        """Default the document's namespace to the request's. Remove it for a cluster-scoped kind.
 
         Raises:
-            ApiError: 400, the document names a different one from the request.
+            ApiError: 400, the document and the request have different namespaces.
         """
         metadata = document["metadata"]
         if not self.namespaced:
             metadata.pop("namespace", None)
             return
-        named = metadata.setdefault("namespace", namespace) or namespace
-        metadata["namespace"] = named
-        if namespace and named != namespace:
+        declared = metadata.setdefault("namespace", namespace) or namespace
+        metadata["namespace"] = declared
+        if namespace and declared != namespace:
             raise bad_request(
-                f"the namespace of the provided object does not match the namespace sent on the request ({named} is not "
+                f"the namespace of the provided object does not match the namespace sent on the request ({declared} is not "
                 f"{namespace})"
             )
 
 
-def shown_kind(api_version: Any, kind: Any) -> str:
+def _format_kind(api_version: Any, kind: Any) -> str:
     return f"{kind} ({api_version})"
 
 
 def spec_of(document: Document) -> Document:
-    """The desired state: everything except metadata and status."""
+    """Return the desired state: everything except metadata and status."""
     return {key: value for key, value in document.items() if key not in ("metadata", "status", "apiVersion", "kind")}
 
 
 class Registry:
-    """The kinds that are served: the built-in ones, and custom ones that come and go (`set_custom`).
+    """The served kinds: the built-in kinds, and the custom kinds last passed to `set_custom`.
 
     Attributes:
-        generation: grows with each change of `resources`; code that derives something from them (discovery, OpenAPI)
-            stores it with the result.
+        generation: increases whenever `resources` changes. Discovery and OpenAPI use it to invalidate their caches.
     """
 
     def __init__(self, resources: Iterable[Resource]) -> None:
@@ -346,24 +343,24 @@ class Registry:
         self._index(self._builtin)
 
     def copy(self) -> Registry:
-        """A registry of the same built-in kinds, for one member to add custom kinds to."""
+        """Return a registry of the same built-in kinds, for one member to add custom kinds to."""
         return Registry(self._builtin)
 
     def set_custom(self, resources: Iterable[Resource]) -> None:
-        """Serve these custom kinds beside the built-in ones, instead of the custom kinds served so far.
+        """Replace the served custom kinds.
 
-        Of several kinds that match a name, built-in ones go first, then custom ones in the order given. A group and
-        kind that is built in can't be replaced.
+        If several kinds match a name, built-in kinds take precedence, then custom kinds in the given order. A custom
+        kind cannot replace a built-in resource.
         """
-        taken = {(r.group, r.plural) for r in self._builtin}
-        self._index((*self._builtin, *(r for r in resources if (r.group, r.plural) not in taken)))
+        builtin_names = {(r.group, r.plural) for r in self._builtin}
+        self._index((*self._builtin, *(r for r in resources if (r.group, r.plural) not in builtin_names)))
         self.generation += 1
         self._changed.set()
         self._changed = asyncio.Event()
 
     @property
     def changed(self) -> asyncio.Event:
-        """Set at the next change of `resources`; each change has an event of its own."""
+        """An event that is set at the next change of `resources`. Each change uses a new event."""
         return self._changed
 
     def _index(self, resources: tuple[Resource, ...]) -> None:
@@ -380,16 +377,16 @@ class Registry:
         self._by_kind, self._by_name = by_kind, by_name
 
     def find(self, *, api_version: str = "", kind: str = "", name: str = "") -> Resource:
-        """The resource of a kind, or of a resource's name ("pods", "pod", "po", "deployments.apps").
+        """Look up a resource by kind or by name ("pods", "pod", "po", "deployments.apps").
 
         Raises:
-            ApiError: 404, it is not served; 400, nothing was named.
+            ApiError: 404, the resource is not served; 400, neither a kind nor a name was given.
         """
         if not kind and not name:
             raise bad_request("specify a kind such as Pod, or a resource such as pods")
         if api_version:
-            if kind and (found := self._by_kind.get((api_version, kind))):
-                return found
+            if kind and (exact_match := self._by_kind.get((api_version, kind))):
+                return exact_match
             for resource in self.resources:
                 if resource.api_version == api_version and (
                     kind == resource.kind
@@ -401,15 +398,15 @@ class Registry:
             resource_by_name = self._by_name.get((name or kind).lower())
             if resource_by_name is not None and (not kind or kind == resource_by_name.kind):
                 return resource_by_name
-        what = f'no matches for kind "{kind}"' if kind else f'the server doesn\'t have a resource type "{name}"'
-        what += f' in version "{api_version}"' if api_version else ""
+        message = f'no matches for kind "{kind}"' if kind else f'the server doesn\'t have a resource type "{name}"'
+        message += f' in version "{api_version}"' if api_version else ""
         for resource in self.resources:
             if kind and resource.api_version == api_version and resource.kind.lower() == kind.lower():
-                what += f": did you mean {resource.kind}?"
-        raise ApiError("NotFound", what, kind=kind or name)
+                message += f": did you mean {resource.kind}?"
+        raise ApiError("NotFound", message, kind=kind or name)
 
     def decode(self, data: bytes, mode: str = STRICT) -> tuple[Resource, Document, list[str]]:
-        """Parse a body that names its own kind; otherwise as `Resource.decode`."""
+        """Like `Resource.decode`, but look up the resource from the body's apiVersion and kind."""
         document, messages = codec.parse(data, WARN if mode == STRICT else mode)
         api_version, kind = document.get("apiVersion"), document.get("kind")
         for name, value in (("apiVersion", api_version), ("kind", kind)):

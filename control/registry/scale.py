@@ -14,7 +14,7 @@ from control.registry.strategy import check_preconditions
 from control.registry.tables import created
 from steersman.errors import ApiError, bad_request
 
-SCALES: Final = Resource(  # never served by itself: how a Scale looks as a Table
+SCALES: Final = Resource(  # not served; only used to print a Scale as a Table
     group="autoscaling",
     version="v1",
     kind="Scale",
@@ -41,7 +41,7 @@ def _require_scale(resource: Resource) -> None:
 
 
 def to_scale(resource: Resource, document: Mapping[str, Any]) -> Document:
-    """The Scale of an object.
+    """Return the Scale of an object.
 
     Raises:
         ApiError: 404, the kind can't be scaled.
@@ -51,12 +51,12 @@ def to_scale(resource: Resource, document: Mapping[str, Any]) -> Document:
     if resource.scale_paths is not None:
         return _custom_scale(resource.scale_paths, document)
     selector = spec.get("selector")
-    if resource.kind == "ReplicationController":  # its selector is older than those with expressions
+    if resource.kind == "ReplicationController":  # its selector is a plain map of labels
         selector = {"matchLabels": selector}
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
-        "metadata": {name: meta[name] for name in _KEPT if name in meta},
+        "metadata": {name: meta[name] for name in _METADATA_FIELDS if name in meta},
         "spec": {"replicas": spec.get("replicas", 0)},
         "status": {
             "replicas": document.get("status", {}).get("replicas", 0),
@@ -65,35 +65,35 @@ def to_scale(resource: Resource, document: Mapping[str, Any]) -> Document:
     }
 
 
-_KEPT: Final = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
+_METADATA_FIELDS: Final = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 
 
 def _custom_scale(paths: ScalePaths, document: Mapping[str, Any]) -> Document:
     meta = document["metadata"]
-    status: Document = {"replicas": _at(document, paths.status) or 0}
+    status: Document = {"replicas": _value_at(document, paths.status) or 0}
     if paths.selector is not None:
-        status["selector"] = _at(document, paths.selector) or ""
+        status["selector"] = _value_at(document, paths.selector) or ""
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
-        "metadata": {name: meta[name] for name in _KEPT if name in meta},
-        "spec": {"replicas": _at(document, paths.spec) or 0},
+        "metadata": {name: meta[name] for name in _METADATA_FIELDS if name in meta},
+        "spec": {"replicas": _value_at(document, paths.spec) or 0},
         "status": status,
     }
 
 
-def _at(value: Any, path: tuple[str, ...]) -> Any:
+def _value_at(value: Any, path: tuple[str, ...]) -> Any:
     for name in path:
         value = value.get(name) if isinstance(value, dict) else None
     return value
 
 
 def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[str, Any]) -> Document:
-    """The object with the number of replicas that the Scale asks for; hand it to `prepare_update`.
+    """Return a copy of the object with the Scale's replica count, ready for `prepare_update`.
 
     Raises:
-        ApiError: 400, it is not a Scale; 404, the kind can't be scaled; 409, it was made from another state; 422, the
-            number is invalid.
+        ApiError: 400, the body is not a Scale; 404, the kind cannot be scaled; 409, the uid or resourceVersion does not
+            match; 422, the replica count is invalid.
     """
     _require_scale(resource)
     meta, spec = scale.get("metadata") or {}, scale.get("spec") or {}
@@ -109,9 +109,9 @@ def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[st
     errors.at_least("spec.replicas", replicas, 0)
     errors.refuse("Scale", current["metadata"]["name"], "autoscaling")
     document = copy(dict(current))
-    holder = document
-    *above, last = resource.scale_paths.spec if resource.scale_paths is not None else ("spec", "replicas")
-    for name in above:
-        holder = holder.setdefault(name, {})
-    holder[last] = replicas
+    parent = document
+    *parent_path, last = resource.scale_paths.spec if resource.scale_paths is not None else ("spec", "replicas")
+    for name in parent_path:
+        parent = parent.setdefault(name, {})
+    parent[last] = replicas
     return document

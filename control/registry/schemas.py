@@ -1,17 +1,16 @@
-"""Kubernetes' published schemas, opened only as far as the kinds in use need them.
+"""Loads Kubernetes' published schemas lazily.
 
-The build puts one version's JSON schema definitions beside this module (`schemas.json.gz`, see generate.py). Opening it
-splits it into 862 undecoded definitions (5 ms, 2 MB); a definition is decoded when a kind first needs it. Of every
-definition two things are made:
+The build writes one version's JSON schema definitions to `schemas.json.gz` (see generate.py). Loading only splits the
+file into its 862 definitions (5 ms, 2 MB). A definition is decoded when a kind first needs it, and has two uses:
 
-- a `Schema`: the tree that pruning, strategic merge and `explain` walk;
-- for whole kinds, a compiled *check* (jsonschema-rs) that decides in a microsecond or two whether a document is already
-  in its final form: known fields, right types, no nulls, no empty lists or maps that the API leaves out, quantities,
-  times and base64 in canonical spelling. Nearly all documents pass and are done; the others are walked (`structure`),
-  which either repairs them or says what is wrong. So the check may be narrower than the API, never wider.
+- A `Schema` is the tree that pruning, strategic merge and `explain` walk.
+- A kind's compiled *check* (jsonschema-rs) decides in a microsecond or two whether a document is already normalized: it
+  has no unknown fields, wrong types, nulls or omittable empty values, and its quantities, times and base64 are
+  canonical. Nearly all documents pass. The rest go to `structure`, which normalizes or rejects them. The check may
+  therefore be stricter than the API, but never more lenient.
 
-The published schemas do not distinguish Go's pointers from its values and mark as required what is merely always
-written; which fields an object must have is therefore the business of each kind's validation, not of the schema.
+The published schemas do not distinguish Go's pointers from values, and mark fields as required that are merely always
+written. Required fields are therefore enforced by each kind's validation, and not by the schema.
 """
 
 from __future__ import annotations
@@ -29,13 +28,13 @@ from control.registry.emptiness import Emptiness, emptiness
 
 INT_RANGE: Final = {"int32": (-(1 << 31), (1 << 31) - 1), "int64": (-(1 << 63), (1 << 63) - 1)}
 
-# Canonical quantities that need no arithmetic to recognise; others take the slow way.
+# Quantities that can be recognized as canonical without arithmetic. Others take the slow path.
 CANONICAL_QUANTITY = r"^(0|[1-9][0-9]{0,2}(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?)$"
 CANONICAL_TIME = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
 CANONICAL_MICRO_TIME = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$"
 BASE64 = r"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
 
-_KEY_DEFAULTS: Final = {"protocol": "TCP"}  # of list keys; the published schemas leave defaults out
+_KEY_DEFAULTS: Final = {"protocol": "TCP"}  # defaults of list keys, which the published schemas omit
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 _SPECIAL = {
@@ -54,12 +53,12 @@ class Schema:
         type: "object" (has `fields`), "map" and "array" (have `item`), "string", "integer", "number", "boolean", "bytes",
             "time", "microtime", "quantity", "int-or-string", or "any".
         definition: the definition's full name, empty for nodes inside one.
-        merge_key, list_keys: by which keys the members of a list are told apart when it is merged.
-        list_type: how server-side apply treats a list: "map" (members told apart by `list_keys`), "set", or as one value.
+        merge_key, list_keys: the fields that identify a list's items when it is merged.
+        list_type: how server-side apply treats a list: "map" (items identified by `list_keys`), "set", or else atomic.
         atomic: whether an object or map is owned as one value.
         open: whether fields that the schema does not know are kept (x-kubernetes-preserve-unknown-fields).
-        key_defaults: of `list_keys` that a member may leave out.
-        zeros: the required strings, numbers and booleans of an object, with what Go writes when they were not given.
+        key_defaults: default values for the `list_keys` that an item may omit.
+        zeros: the names and zero values of an object's required strings, numbers and booleans.
     """
 
     type: str
@@ -86,10 +85,10 @@ class Field:
     """A field of an object.
 
     Attributes:
-        schema: what is there.
-        strategy: how a strategic patch treats it: "merge", "replace", "retainKeys".
-        emptiness: what becomes of it when it is empty.
-        zero: of one that is always written: its value when nobody gave one.
+        schema: the schema of the field's value.
+        strategy: its patch strategies: "merge", "replace", "retainKeys".
+        emptiness: how it is stored when it is empty.
+        zero: the value to write if the field is unset but always written.
         required: whether the published schema marks it as required.
     """
 
@@ -113,15 +112,15 @@ class Definitions:
 
     @cached_property
     def _by_kind(self) -> dict[tuple[str, str, str], str]:
-        # Definitions name their kinds inside; the names themselves follow one rule: io.k8s.api.GROUP.VERSION.KIND.
-        found = {}
+        # Names have the form io.k8s.api.GROUP.VERSION.KIND, so the definitions need not be decoded.
+        names = {}
         for name in self._raw:
             *_, group, version, kind = name.split(".")
-            found[group, version, kind] = name
-        return found
+            names[group, version, kind] = name
+        return names
 
     def definition_of(self, group: str, version: str, kind: str) -> str:
-        """The name of a kind's definition. Raises KeyError when the kind is not published."""
+        """Return the name of a kind's definition. Raises KeyError when the kind is not published."""
         package = group.partition(".")[0] or "core"
         return self._by_kind[package, version, kind]
 
@@ -130,11 +129,11 @@ class Definitions:
         return definition in self._raw
 
     def raw(self, definition: str) -> dict[str, Any]:
-        """A definition as published, descriptions included."""
+        """Return a definition as published, descriptions included."""
         return msgspec.json.decode(self._raw[definition])
 
     def schema(self, definition: str) -> Schema:
-        """The tree of a definition."""
+        """Return the tree of a definition."""
         schema = self._nodes.get(definition)
         if schema is None:
             schema = self._nodes[definition] = Schema("any", definition)
@@ -152,11 +151,11 @@ class Definitions:
             if "properties" in source:
                 required = source.get("required", ())
                 schema.type = "object"
-                for name, place in source["properties"].items():
-                    inner, needed = self._place(place), name in required
-                    fate, zero = emptiness(schema.definition, name, inner.type, required=needed)
-                    strategy = frozenset(filter(None, place.get("x-kubernetes-patch-strategy", "").split(",")))
-                    schema.fields[name] = Field(inner, strategy, fate, zero, needed)
+                for name, field_source in source["properties"].items():
+                    child, is_required = self._resolve(field_source), name in required
+                    when_empty, zero = emptiness(schema.definition, name, child.type, required=is_required)
+                    strategy = frozenset(filter(None, field_source.get("x-kubernetes-patch-strategy", "").split(",")))
+                    schema.fields[name] = Field(child, strategy, when_empty, zero, is_required)
                 schema.zeros = tuple(
                     (name, field.zero)
                     for name, field in schema.fields.items()
@@ -164,22 +163,22 @@ class Definitions:
                 )
             elif isinstance(source.get("additionalProperties"), dict):
                 schema.type = "map"
-                schema.item = self._place(source["additionalProperties"])
+                schema.item = self._resolve(source["additionalProperties"])
             return  # neither: any object (RawExtension, FieldsV1)
         schema.type = "bytes" if source.get("format") == "byte" else kind
         schema.format = source.get("format", "")
         if kind == "array":
-            schema.item = self._place(source["items"])
+            schema.item = self._resolve(source["items"])
             schema.merge_key = source.get("x-kubernetes-patch-merge-key", "")
             schema.list_keys = tuple(source.get("x-kubernetes-list-map-keys", ()))
             schema.list_type = source.get("x-kubernetes-list-type", "")
             schema.key_defaults = {name: _KEY_DEFAULTS[name] for name in schema.list_keys if name in _KEY_DEFAULTS}
 
-    def _place(self, source: dict[str, Any]) -> Schema:
+    def _resolve(self, source: dict[str, Any]) -> Schema:
         reference = source.get("$ref")
         if reference:
             schema = self.schema(reference.rpartition("/")[2])
-            map_type = source.get("x-kubernetes-map-type")  # a place may overrule its definition
+            map_type = source.get("x-kubernetes-map-type")  # a field may override its definition's map type
             return schema if map_type is None else replace(schema, atomic=map_type == "atomic")
         schema = Schema("any")
         self._fill(schema, source)
@@ -187,36 +186,36 @@ class Definitions:
 
 
 def compile_check(root: Schema) -> jsonschema_rs.Draft4Validator:
-    """Compile the check that a document of this kind is in its final form (see the module's docstring).
+    """Compile a validator that accepts only normalized documents (see the module's docstring).
 
-    Draft 4, because there 1.0 is not an integer, as in Go.
+    It uses JSON Schema draft 4, which, like Go, does not accept 1.0 as an integer.
     """
     definitions: dict[str, Any] = {}
-    _as_schema(root, definitions)
+    _json_schema(root, definitions)
     return jsonschema_rs.Draft4Validator({"$ref": f"#/definitions/{root.definition}", "definitions": definitions})
 
 
-def _as_schema(schema: Schema, definitions: dict[str, Any]) -> dict[str, Any]:
+def _json_schema(schema: Schema, definitions: dict[str, Any]) -> dict[str, Any]:
     if not schema.definition:
-        return _body(schema, definitions)
+        return _inline_json_schema(schema, definitions)
     if schema.definition not in definitions:
-        definitions[schema.definition] = {}  # a definition that holds itself ends here
-        definitions[schema.definition] = _body(schema, definitions)
+        definitions[schema.definition] = {}  # a placeholder that stops infinite recursion
+        definitions[schema.definition] = _inline_json_schema(schema, definitions)
     return {"$ref": f"#/definitions/{schema.definition}"}
 
 
-def _body(schema: Schema, definitions: dict[str, Any]) -> dict[str, Any]:
+def _inline_json_schema(schema: Schema, definitions: dict[str, Any]) -> dict[str, Any]:
     match schema.type:
         case "object":
-            properties = {name: _field(field, definitions) for name, field in schema.fields.items()}
+            properties = {name: _field_json_schema(field, definitions) for name, field in schema.fields.items()}
             body = {"type": "object", "properties": properties, "additionalProperties": False}
             return {**body, "required": [name for name, _ in schema.zeros]} if schema.zeros else body
         case "map":
             assert schema.item is not None
-            return {"type": "object", "additionalProperties": _as_schema(schema.item, definitions)}
+            return {"type": "object", "additionalProperties": _json_schema(schema.item, definitions)}
         case "array":
             assert schema.item is not None
-            return {"type": "array", "items": _as_schema(schema.item, definitions)}
+            return {"type": "array", "items": _json_schema(schema.item, definitions)}
         case "integer":
             low, high = INT_RANGE.get(schema.format, INT_RANGE["int64"])
             return {"type": "integer", "minimum": low, "maximum": high}
@@ -235,7 +234,7 @@ def _body(schema: Schema, definitions: dict[str, Any]) -> dict[str, Any]:
     return {"not": {"type": "null"}}
 
 
-# What forbids the empty value of a type.
+# The JSON Schema keywords that reject each type's empty value.
 _NOT_EMPTY: Final[dict[str, dict[str, Any]]] = {
     "array": {"minItems": 1},
     "map": {"minProperties": 1},
@@ -247,8 +246,8 @@ _NOT_EMPTY: Final[dict[str, dict[str, Any]]] = {
 }
 
 
-def _field(field: Field, definitions: dict[str, Any]) -> dict[str, Any]:
-    source = _as_schema(field.schema, definitions)
+def _field_json_schema(field: Field, definitions: dict[str, Any]) -> dict[str, Any]:
+    source = _json_schema(field.schema, definitions)
     if field.emptiness is Emptiness.OMITTED:
         return {**source, **_NOT_EMPTY[field.schema.type]}
     if field.emptiness is Emptiness.WRITTEN and field.zero is None:
@@ -258,6 +257,6 @@ def _field(field: Field, definitions: dict[str, Any]) -> dict[str, Any]:
 
 @cache
 def published() -> Definitions:
-    """The schemas that this build serves."""
-    packed = importlib.resources.files("control.registry").joinpath("schemas.json.gz").read_bytes()
-    return Definitions(gzip.decompress(packed))
+    """Return the schemas that this build serves."""
+    compressed = importlib.resources.files("control.registry").joinpath("schemas.json.gz").read_bytes()
+    return Definitions(gzip.decompress(compressed))

@@ -1,4 +1,4 @@
-"""Label selectors inside objects: their rules, and whether labels fulfil them."""
+"""Validates and parses the label selectors inside objects."""
 
 from __future__ import annotations
 
@@ -20,28 +20,28 @@ def validate_selector(selector: Mapping[str, Any], path: str, errors: ErrorList)
     """Check a meta/v1 LabelSelector."""
     validate_labels(selector.get("matchLabels", {}), f"{path}.matchLabels", errors)
     for index, requirement in enumerate(selector.get("matchExpressions", ())):
-        where = at(f"{path}.matchExpressions", index)
+        item_path = at(f"{path}.matchExpressions", index)
         key, operator, values = (
             requirement.get("key", ""),
             requirement.get("operator", ""),
             requirement.get("values", ()),
         )
-        errors.format(f"{where}.key", key, formats.qualified_name(key))
+        errors.format(f"{item_path}.key", key, formats.qualified_name(key))
         match operator:
             case "In" | "NotIn" if not values:
-                errors.required(f"{where}.values", "operators In and NotIn need at least one value")
+                errors.required(f"{item_path}.values", "operators In and NotIn need at least one value")
             case "Exists" | "DoesNotExist" if values:
-                errors.forbidden(f"{where}.values", "operators Exists and DoesNotExist take no values")
+                errors.forbidden(f"{item_path}.values", "operators Exists and DoesNotExist take no values")
             case _ if operator not in OPERATORS:
                 errors.invalid(
-                    f"{where}.operator", operator, f"not a valid selector operator: use {', '.join(OPERATORS)}"
+                    f"{item_path}.operator", operator, f"not a valid selector operator: use {', '.join(OPERATORS)}"
                 )
-        for place, value in enumerate(values):
-            errors.format(at(f"{where}.values", place), value, formats.label_value(value))
+        for value_index, value in enumerate(values):
+            errors.format(at(f"{item_path}.values", value_index), value, formats.label_value(value))
 
 
 def parsed(selector: Mapping[str, Any] | None) -> Selector:
-    """The selector as something that matches; a None selector matches nothing.
+    """Convert a LabelSelector document to a `Selector`. None matches nothing.
 
     Raises:
         ValueError: an operator is unknown.

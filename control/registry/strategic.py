@@ -1,23 +1,25 @@
 """Strategic merge patch, which merges list items by their merge keys.
 
-The schema says of each field how it merges (x-kubernetes-patch-strategy, -merge-key): a list with strategy "merge" is a
-map in disguise, its members told apart by the merge key; every other list is one value. Where the schema knows a fuller
-key (x-kubernetes-list-map-keys: a port's number and its protocol), that one counts, so that 53/UDP and 53/TCP stay two; a
-patch that gives only the merge key means the one member that has it. kubectl knows merge keys alone, and names one in
-`$setElementOrder` as often as the list shall have it: its patches are interpreted by that count (`_merge_counted`). A
-patch may hold directives:
+The schema gives each field's patch strategy and merge key. A list with the strategy "merge" is treated as a map, whose
+items are identified by the merge key. Any other list is replaced as a whole.
 
-    $patch: delete | replace | merge          in an object or a list's member: remove it, or take the patch as it is
-    $retainKeys: [a, b]                       of the object's fields only these survive (unions: one of many sources)
-    $setElementOrder/FIELD: [...]             the order that the merged list shall have
-    $deleteFromPrimitiveList/FIELD: [...]     values to take out of a list of plain values
+If the schema has a composite key (x-kubernetes-list-map-keys, such as a port's number and protocol), that key is used,
+so that 53/UDP and 53/TCP remain separate items. A patch item with only the merge key refers to the single item that has
+that key. kubectl knows only merge keys, and repeats a key in `$setElementOrder` once for each item that should have it.
+Its patches are interpreted by that count (`_merge_counted`).
 
-Where a list has members that the patch does not name, both orders are kept: the patch's among the members it names, the
-object's among the others, interleaved as the object had them.
+A patch may contain these directives:
 
-`apply_three_way` is what `kubectl apply` does with three documents, without the detour of writing the patch down: what
-the last applied manifest had and the new one has not is removed; what the new one has is merged in; the rest, which
-others wrote, stays.
+    $patch: delete | replace | merge          delete, replace or merge this object or list item
+    $retainKeys: [a, b]                       remove the object's other fields (for unions)
+    $setElementOrder/FIELD: [...]             the order of the merged list
+    $deleteFromPrimitiveList/FIELD: [...]     values to remove from a list of scalars
+
+Items that the patch lists take the patch's order. The other items keep their order, and the two groups are interleaved
+as in the original list.
+
+`apply_three_way` implements client-side `kubectl apply` without building a patch. It removes the fields that only the
+last applied manifest has, merges in the new manifest, and keeps the fields that other clients set.
 """
 
 from __future__ import annotations
@@ -42,11 +44,11 @@ def merge(schema: Schema, original: Dict, patch: Dict) -> Dict:
     """Apply a strategic merge patch to an object that `schema` describes. Neither argument changes.
 
     Raises:
-        ApiError: 400, the patch names no merge key where it must, or has an unknown directive.
+        ApiError: 400, the patch lacks a merge key or has an invalid directive.
     """
     directive = patch.get(PATCH)
     if directive == "replace":
-        return _plain_object(patch)
+        return _strip_object_directives(patch)
     if directive == "delete":
         return {}
     if directive not in (None, "merge"):
@@ -66,15 +68,15 @@ def merge(schema: Schema, original: Dict, patch: Dict) -> Dict:
         if value is None:
             result.pop(key, None)
         elif isinstance(value, dict):
-            below = result.get(key)
+            existing = result.get(key)
             if value.get(PATCH) == "delete":
                 result.pop(key, None)
             else:
-                result[key] = merge(field.schema, below if isinstance(below, dict) else {}, value)
+                result[key] = merge(field.schema, existing if isinstance(existing, dict) else {}, value)
         elif isinstance(value, list) and MERGE in field.strategy:
-            below = result.get(key)
+            existing = result.get(key)
             result[key] = _merge_list(
-                field.schema, below if isinstance(below, list) else [], value, key, patch.get(ORDER + key)
+                field.schema, existing if isinstance(existing, list) else [], value, key, patch.get(ORDER + key)
             )
         else:
             result[key] = value
@@ -88,7 +90,7 @@ def merge(schema: Schema, original: Dict, patch: Dict) -> Dict:
         elif key.startswith(ORDER) and key[len(ORDER) :] not in patch:
             name = key[len(ORDER) :]
             if isinstance(result.get(name), list):
-                identity = _identity(_field(schema, name).schema, name, result[name], values)
+                identity = _identity_function(_field(schema, name).schema, name, result[name], values)
                 result[name] = _in_order(result[name], values, result[name], identity)
     return result
 
@@ -99,50 +101,52 @@ def _field(schema: Schema, key: str) -> Field:
     return schema.fields.get(key, _ANY)
 
 
-def _plain(value: Any) -> Any:
-    """A patch's value where there is nothing to merge with: without nulls and directives."""
-    return _plain_object(value) if isinstance(value, dict) else value
+def _strip_directives(value: Any) -> Any:
+    """Remove nulls and directives from a patch value that has nothing to be merged with."""
+    return _strip_object_directives(value) if isinstance(value, dict) else value
 
 
-def _plain_object(value: Dict) -> Dict:
-    return {key: _plain(inner) for key, inner in value.items() if inner is not None and not key.startswith("$")}
+def _strip_object_directives(value: Dict) -> Dict:
+    return {
+        key: _strip_directives(child) for key, child in value.items() if child is not None and not key.startswith("$")
+    }
 
 
-_KEY_DEFAULTS: Final = {"protocol": "TCP"}  # of the further keys, where a member leaves one out
+_KEY_DEFAULTS: Final = {"protocol": "TCP"}  # defaults for the parts of a composite key that an item omits
 
 Identity = Callable[[Any], Hashable]
 
 
-def _identity(schema: Schema, path: str, present: list[Any], given: list[Any]) -> Identity:
-    """What tells a list's members apart: the keys' values, or a plain value itself.
+def _identity_function(schema: Schema, path: str, existing: list[Any], patch_items: list[Any]) -> Identity:
+    """Return a function that computes a list item's identity: the values of its keys, or a scalar item itself.
 
-    `present` is the list as it is. A member with the merge key alone means the one there that has it, unless that is named
-    in full by another member of what is `given`.
+    An item with only the merge key gets the identity of the single item in `existing` that has that key, unless another
+    of `patch_items` already refers to that item by its full key.
     """
     key = schema.merge_key
     if not key:
         return _hashable
     keys = schema.list_keys if key in schema.list_keys else (key,)
     by_merge_key: dict[Hashable, list[Hashable]] = {}
-    named: set[Hashable] = set()
+    fully_keyed: set[Hashable] = set()
 
-    def of(member: Any) -> Hashable:
-        if not isinstance(member, dict) or key not in member:
+    def identity(item: Any) -> Hashable:
+        if not isinstance(item, dict) or key not in item:
             raise bad_request(f"each item of {path} must contain the merge key {key!r}")
-        same = by_merge_key.get(_hashable(member[key]), ())
-        if len(same) == 1 and same[0] not in named and any(name not in member for name in keys):
-            return same[0]
-        return tuple(_hashable(member.get(name, _KEY_DEFAULTS.get(name))) for name in keys)
+        same_key = by_merge_key.get(_hashable(item[key]), ())
+        if len(same_key) == 1 and same_key[0] not in fully_keyed and any(name not in item for name in keys):
+            return same_key[0]
+        return tuple(_hashable(item.get(name, _KEY_DEFAULTS.get(name))) for name in keys)
 
     if len(keys) > 1:
-        for member in present:
-            found = of(member)
-            if found not in by_merge_key.setdefault(_hashable(member[key]), []):
-                by_merge_key[_hashable(member[key])].append(found)
-        named.update(
-            of(member) for member in given if isinstance(member, dict) and all(name in member for name in keys)
+        for item in existing:
+            full_key = identity(item)
+            if full_key not in by_merge_key.setdefault(_hashable(item[key]), []):
+                by_merge_key[_hashable(item[key])].append(full_key)
+        fully_keyed.update(
+            identity(item) for item in patch_items if isinstance(item, dict) and all(name in item for name in keys)
         )
-    return of
+    return identity
 
 
 def _hashable(value: Any) -> Hashable:
@@ -151,150 +155,159 @@ def _hashable(value: Any) -> Hashable:
 
 def _merge_list(schema: Schema, original: list[Any], patch: list[Any], path: str, order: Any) -> list[Any]:
     assert schema.item is not None
-    identity = _identity(schema, path, original, patch)
-    if any(isinstance(member, dict) and member.get(PATCH) == "replace" for member in patch):
-        return [_plain(member) for member in patch if not (isinstance(member, dict) and member.get(PATCH) == "replace")]
+    identity = _identity_function(schema, path, original, patch)
+    if any(isinstance(item, dict) and item.get(PATCH) == "replace" for item in patch):
+        return [
+            _strip_directives(item) for item in patch if not (isinstance(item, dict) and item.get(PATCH) == "replace")
+        ]
     if isinstance(order, list) and _is_counted(schema, order):
         return _merge_counted(schema, original, patch, path, order)
-    removed = {identity(m) for m in patch if isinstance(m, dict) and m.get(PATCH) == "delete"}
-    given = [m for m in patch if not (isinstance(m, dict) and m.get(PATCH) == "delete")]
-    merged = {identity(member): member for member in original if identity(member) not in removed}
-    for member in given:
-        name = identity(member)
-        if isinstance(member, dict):
-            merged[name] = merge(schema.item, merged.get(name, {}), member)
+    removed = {identity(item) for item in patch if isinstance(item, dict) and item.get(PATCH) == "delete"}
+    patch_items = [item for item in patch if not (isinstance(item, dict) and item.get(PATCH) == "delete")]
+    merged = {identity(item): item for item in original if identity(item) not in removed}
+    for item in patch_items:
+        item_id = identity(item)
+        if isinstance(item, dict):
+            merged[item_id] = merge(schema.item, merged.get(item_id, {}), item)
         else:
-            merged[name] = member
-    named = given
+            merged[item_id] = item
+    requested_order = patch_items
     if isinstance(order, list):
-        named = order
-        places = {identity(member): index for index, member in enumerate(order)}
-        wanted = [places.get(identity(member)) for member in given]
-        if None in wanted:
+        requested_order = order
+        order_indexes = {identity(item): index for index, item in enumerate(order)}
+        positions = [order_indexes.get(identity(item)) for item in patch_items]
+        if None in positions:
             raise bad_request(f"$setElementOrder/{path} does not list every item in the patch")
-        if wanted != sorted(wanted, key=lambda place: place or 0):
+        if positions != sorted(positions, key=lambda position: position or 0):
             raise bad_request(f"the order of the items in {path} does not match $setElementOrder/{path}")
-    return _in_order(list(merged.values()), named, original, identity)
+    return _in_order(list(merged.values()), requested_order, original, identity)
 
 
 def _is_counted(schema: Schema, order: list[Any]) -> bool:
-    """Whether a list's members have further keys, which `$setElementOrder` does not list."""
+    """Whether the list has a composite key that `$setElementOrder` does not give in full."""
     key, keys = schema.merge_key, schema.list_keys
-    if key not in keys or not all(isinstance(member, dict) and key in member for member in order):
+    if key not in keys or not all(isinstance(item, dict) and key in item for item in order):
         return False
-    return any(name not in member for member in order for name in keys)
+    return any(name not in item for item in order for name in keys)
 
 
-Placed = tuple[int | None, Any]  # a member, and where it was before; None: it is new
+IndexedItem = tuple[int | None, Any]  # an item's original index (None if it is new), and the item
 
 
 def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: str, order: list[Any]) -> list[Any]:
-    """Merge a list by a patch that knows merge keys alone, of which several members may have the same.
+    """Merge a patch that uses only merge keys into a list in which several items may share a merge key.
 
-    Among the existing members with a merge key, the last are deleted, as many as the patch says; the others are changed
-    in order. Any further entries in `order` are new members, and are the ones that the patch names last.
+    For each key, every delete directive removes the last existing item. If `order` has more entries for the key than
+    there are items left, the patch's last items are added as new. Its other items are merged into the existing ones.
     """
     assert schema.item is not None
     key = schema.merge_key
-    by_key: dict[Hashable, list[Placed]] = {}
-    for place, member in enumerate(original):
-        by_key.setdefault(_hashable(member.get(key)), []).append((place, member))
-    given: dict[Hashable, list[Dict]] = {}
-    for member in patch:
-        if not isinstance(member, dict) or key not in member:
+    by_key: dict[Hashable, list[IndexedItem]] = {}
+    for position, item in enumerate(original):
+        by_key.setdefault(_hashable(item.get(key)), []).append((position, item))
+    patch_items: dict[Hashable, list[Dict]] = {}
+    for item in patch:
+        if not isinstance(item, dict) or key not in item:
             raise bad_request(f"each item of {path} must contain the merge key {key!r}")
-        same = by_key.setdefault(_hashable(member[key]), [])
-        if member.get(PATCH) != "delete":
-            given.setdefault(_hashable(member[key]), []).append(member)
-        elif same:
-            same.pop()
-    wanted = Counter(_hashable(member[key]) for member in order)
-    for name, members in given.items():
-        if len(members) > wanted[name]:
+        same_key = by_key.setdefault(_hashable(item[key]), [])
+        if item.get(PATCH) != "delete":
+            patch_items.setdefault(_hashable(item[key]), []).append(item)
+        elif same_key:
+            same_key.pop()
+    desired_counts = Counter(_hashable(item[key]) for item in order)
+    for key_value, items in patch_items.items():
+        if len(items) > desired_counts[key_value]:
             raise bad_request(f"$setElementOrder/{path} does not list every item in the patch")
-        same = by_key[name]
-        changes = len(members) - min(len(members), max(0, wanted[name] - len(same)))
-        for index, member in enumerate(members[:changes]):
-            meant = index if changes == len(same) else _meant(schema, same, member)
-            same[meant] = same[meant][0], merge(schema.item, same[meant][1], member)
-        same += ((None, merge(schema.item, {}, member)) for member in members[changes:])
-    named = [by_key[name].pop(0) for name in (_hashable(member[key]) for member in order) if by_key.get(name)]
-    others = [placed for same in by_key.values() for placed in same]
-    return _interleaved(named, sorted(others, key=lambda placed: placed[0] or 0))
+        same_key = by_key[key_value]
+        changes = len(items) - min(len(items), max(0, desired_counts[key_value] - len(same_key)))
+        for index, item in enumerate(items[:changes]):
+            target = index if changes == len(same_key) else _target_index(schema, same_key, item)
+            same_key[target] = same_key[target][0], merge(schema.item, same_key[target][1], item)
+        same_key += ((None, merge(schema.item, {}, item)) for item in items[changes:])
+    ordered = [
+        by_key[key_value].pop(0) for key_value in (_hashable(item[key]) for item in order) if by_key.get(key_value)
+    ]
+    others = [indexed for same_key in by_key.values() for indexed in same_key]
+    return _interleaved(ordered, sorted(others, key=lambda indexed: indexed[0] or 0))
 
 
-def _meant(schema: Schema, same: list[Placed], member: Dict) -> int:
-    """Which of several members with one merge key a change is for: the one that has the further keys, else the first."""
+def _target_index(schema: Schema, same_key: list[IndexedItem], item: Dict) -> int:
+    """Return the index of the item whose composite key matches the patch item, or 0 if none does."""
 
-    def keys(one: Dict) -> list[Any]:
-        return [one.get(name, _KEY_DEFAULTS.get(name)) for name in schema.list_keys]
+    def keys(candidate: Dict) -> list[Any]:
+        return [candidate.get(name, _KEY_DEFAULTS.get(name)) for name in schema.list_keys]
 
-    return next((index for index, (_, one) in enumerate(same) if keys(one) == keys(member)), 0)
-
-
-def _in_order(members: list[Any], named: list[Any], before: list[Any], identity: Identity) -> list[Any]:
-    """Put members into order: the named ones as named, the others as before, interleaved as before."""
-    wanted = {identity(member): index for index, member in enumerate(named)}
-    place = {identity(member): index for index, member in enumerate(before)}
-    ours = sorted((m for m in members if identity(m) in wanted), key=lambda m: wanted[identity(m)])
-    others = [m for m in members if identity(m) not in wanted]
-    others.sort(key=lambda m: place.get(identity(m), len(place)))
-    return _interleaved([(place.get(identity(m)), m) for m in ours], [(place.get(identity(m)), m) for m in others])
+    return next((index for index, (_, candidate) in enumerate(same_key) if keys(candidate) == keys(item)), 0)
 
 
-def _interleaved(ours: list[Placed], others: list[Placed]) -> list[Any]:
-    result: list[Placed] = []
-    while ours and others:
-        left, right = others[0][0], ours[0][0]
-        first = others if left is not None and right is not None and left < right else ours
+def _in_order(items: list[Any], order: list[Any], original: list[Any], identity: Identity) -> list[Any]:
+    """Sort the items that `order` lists into that order, and interleave the other items as in `original`."""
+    order_index = {identity(item): index for index, item in enumerate(order)}
+    original_index = {identity(item): index for index, item in enumerate(original)}
+    ordered = sorted(
+        (item for item in items if identity(item) in order_index), key=lambda item: order_index[identity(item)]
+    )
+    others = [item for item in items if identity(item) not in order_index]
+    others.sort(key=lambda item: original_index.get(identity(item), len(original_index)))
+    return _interleaved(
+        [(original_index.get(identity(item)), item) for item in ordered],
+        [(original_index.get(identity(item)), item) for item in others],
+    )
+
+
+def _interleaved(ordered: list[IndexedItem], others: list[IndexedItem]) -> list[Any]:
+    result: list[IndexedItem] = []
+    while ordered and others:
+        left, right = others[0][0], ordered[0][0]
+        first = others if left is not None and right is not None and left < right else ordered
         result.append(first.pop(0))
-    return [member for _, member in result + ours + others]
+    return [item for _, item in result + ordered + others]
 
 
-def apply_three_way(schema: Schema, last: Dict, wanted: Dict, current: Dict) -> Dict:
-    """The result of applying `wanted` to `current`, when `last` was applied before. No argument is modified."""
+def apply_three_way(schema: Schema, last: Dict, desired: Dict, current: Dict) -> Dict:
+    """Return the result of applying `desired` to `current`, given the `last` applied manifest. Modifies no argument."""
     result = dict(current)
     for key in last:
-        if key not in wanted:
+        if key not in desired:
             result.pop(key, None)
-    for key, value in wanted.items():
+    for key, value in desired.items():
         field = _field(schema, key)
-        before, now = last.get(key), current.get(key)
+        previous, live = last.get(key), current.get(key)
         if value is None:
             result.pop(key, None)
-        elif isinstance(value, dict) and isinstance(now, dict):
-            below = apply_three_way(field.schema, before if isinstance(before, dict) else {}, value, now)
-            result[key] = _retained(field, value, below, now)
-        elif isinstance(value, list) and isinstance(now, list) and MERGE in field.strategy:
-            result[key] = _apply_list(field, before if isinstance(before, list) else [], value, now, key)
+        elif isinstance(value, dict) and isinstance(live, dict):
+            applied = apply_three_way(field.schema, previous if isinstance(previous, dict) else {}, value, live)
+            result[key] = _retained(field, value, applied, live)
+        elif isinstance(value, list) and isinstance(live, list) and MERGE in field.strategy:
+            result[key] = _apply_list(field, previous if isinstance(previous, list) else [], value, live, key)
         else:
-            result[key] = _plain(value)
+            result[key] = _strip_directives(value)
     return result
 
 
-def _retained(field: Field, wanted: Dict, merged: Dict, current: Dict) -> Dict:
-    """Of a union that changes, only what the manifest names survives: the other branch's fields would contradict it."""
+def _retained(field: Field, desired: Dict, merged: Dict, current: Dict) -> Dict:
+    """If a union changes, keep only the manifest's fields, because fields of the old variant would conflict with them."""
     if RETAIN_KEYS not in field.strategy or merged == current:
         return merged
-    return {key: value for key, value in merged.items() if key in wanted}
+    return {key: value for key, value in merged.items() if key in desired}
 
 
-def _apply_list(field: Field, last: list[Any], wanted: list[Any], current: list[Any], path: str) -> list[Any]:
+def _apply_list(field: Field, last: list[Any], desired: list[Any], current: list[Any], path: str) -> list[Any]:
     schema = field.schema
     assert schema.item is not None
-    identity = _identity(schema, path, current, wanted)
-    before, now = {identity(m): m for m in last}, {identity(m): m for m in current}
-    ours = {identity(m) for m in wanted}
-    if len(ours) < len(wanted):  # members that can't be told apart are taken as they are, and left to validation
-        others = [member for name, member in now.items() if name not in ours and name not in before]
-        return [_plain(member) for member in wanted] + others
-    merged = {name: member for name, member in now.items() if name in ours or name not in before}
-    for member in wanted:
-        name = identity(member)
-        existing = now.get(name)
-        if isinstance(member, dict) and isinstance(existing, dict):
-            below = apply_three_way(schema.item, before.get(name, {}), member, existing)
-            merged[name] = _retained(field, member, below, existing)
+    identity = _identity_function(schema, path, current, desired)
+    previous, live = {identity(item): item for item in last}, {identity(item): item for item in current}
+    desired_ids = {identity(item) for item in desired}
+    if len(desired_ids) < len(desired):  # items with duplicate keys are not merged, and are left to validation
+        others = [item for item_id, item in live.items() if item_id not in desired_ids and item_id not in previous]
+        return [_strip_directives(item) for item in desired] + others
+    merged = {item_id: item for item_id, item in live.items() if item_id in desired_ids or item_id not in previous}
+    for item in desired:
+        item_id = identity(item)
+        existing = live.get(item_id)
+        if isinstance(item, dict) and isinstance(existing, dict):
+            applied = apply_three_way(schema.item, previous.get(item_id, {}), item, existing)
+            merged[item_id] = _retained(field, item, applied, existing)
         else:
-            merged[name] = _plain(member)
-    return _in_order(list(merged.values()), wanted, current, identity)
+            merged[item_id] = _strip_directives(item)
+    return _in_order(list(merged.values()), desired, current, identity)

@@ -1,15 +1,15 @@
 """The create, update and delete logic that all kinds share.
 
-A kind's own part is in its `Resource`. The order is Kubernetes' (registry/rest): system fields, the kind's resets,
-validation; on update first what is carried over from the stored object, then validation of the whole, then of the change.
+Kind-specific logic is in each `Resource`. The steps follow Kubernetes' order (registry/rest). A create sets the system
+fields, runs the kind's `prepare_for_create`, and validates. An update copies fields from the stored object, validates
+the whole object, and then validates the change.
 
-Status and spec have different writers. So a plain update keeps the stored status, whatever the document says, and a
-status update keeps everything but status and, of most kinds, labels and annotations. `metadata.generation` counts
-changes of the spec.
+Status and spec have different writers. A plain update therefore keeps the stored status. A status update changes only
+the status and, for most kinds, labels and annotations. `metadata.generation` counts changes of the spec.
 
-Deletion is a decision (`Deletion`): an object that something holds (finalizers, a pod's containers) is marked with
-deletionTimestamp and stays; one that nothing holds goes at once. The update that removes the last hold must then
-remove the object: see `should_delete_during_update`.
+Deleting an object that has finalizers or a grace period only sets its deletionTimestamp. Any other object is removed at
+once (see `Deletion`). The update that removes the last finalizer must also remove the object: see
+`should_delete_during_update`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from steersman.errors import ApiError, Cause, bad_request, conflict
 
 ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"  # finalizers that the garbage collector acts on
 PROPAGATION: Final = {"Orphan": (ORPHAN,), "Foreground": (FOREGROUND,), "Background": ()}
-ORPHANING: Final = (
+ORPHAN_WARNING: Final = (
     "child pods are preserved by default when {plural} are deleted; set propagationPolicy=Background to remove them or set "
     "propagationPolicy=Orphan to suppress this warning"
 )
@@ -41,13 +41,13 @@ STALE: Final = "the object has been modified; please apply your changes to the l
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """What a delete request leads to.
+    """The outcome of a delete request.
 
     Attributes:
-        document: the object's last state (remove) or its next one (stay).
-        remove: whether the object goes at once.
-        reason: what holds an object that stays, for the response and the log; empty when it goes.
-        warning: what the client may not expect; empty: nothing.
+        document: the object's final state if it is removed, otherwise the state to store.
+        remove: whether the object is removed at once.
+        reason: why the object cannot be removed yet, for the response and the log. Empty if it is removed.
+        warning: a warning for the client, or empty.
     """
 
     document: Document
@@ -90,11 +90,11 @@ def prepare_update(
 ) -> list[str]:
     """Make a decoded document ready to replace `old`, in place; return the warnings.
 
-    After it `document == old` means that the update changes nothing and need not be written.
+    If `document == old` afterwards, the update changes nothing and need not be written.
 
     Raises:
-        ApiError: 400, the names differ; 409, the document was made from another state or object; 422, every field that
-            is wrong or may not change; 404, the subresource is not one that can be updated.
+        ApiError: 400, the names differ; 409, the uid or resourceVersion does not match; 422, with every invalid or
+            immutable field; 404, the subresource cannot be updated.
     """
     old = dict(old)
     _check_identity(resource, document["metadata"], old["metadata"])
@@ -139,7 +139,7 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
         if "status" in old:
             document["status"] = old["status"]
     resource.prepare_for_update(document, old)
-    meta = document["metadata"]  # a kind of several versions may have put another in its place
+    meta = document["metadata"]  # version conversion may have replaced the dict
     if resource.has_generation:
         changed = spec_of(document) != spec_of(old)
         if resource.status_is_data:
@@ -148,16 +148,16 @@ def _update_whole(resource: Resource, document: Document, old: Document, errors:
             changed = changed or meta.get("annotations") != old["metadata"].get("annotations")
         if changed:
             meta["generation"] = old["metadata"].get("generation", 0) + 1
-    found = _faults(resource, document)
-    if found:
-        known = set(_faults_of_stored(resource, old))
-        errors.causes += [cause for cause in found if cause not in known]
+    causes = _validation_errors(resource, document)
+    if causes:
+        existing = set(_existing_errors(resource, old))
+        errors.causes += [cause for cause in causes if cause not in existing]
     metadata.validate_update(meta, old["metadata"], errors)
     resource.validate_update(document, old, errors)
 
 
-def _faults(resource: Resource, document: Document) -> list[Cause]:
-    """What is wrong with a whole object, whatever it was before."""
+def _validation_errors(resource: Resource, document: Document) -> list[Cause]:
+    """Validate a whole object, without comparing it with its previous state."""
     errors = ErrorList()
     _validate_metadata(resource, document["metadata"], errors)
     if not resource.ratchets:
@@ -165,41 +165,41 @@ def _faults(resource: Resource, document: Document) -> list[Cause]:
     return errors.causes
 
 
-def _faults_of_stored(resource: Resource, stored: Document) -> list[Cause]:
-    """Errors in a stored object that an earlier version accepted; those fields may stay as they are while others change."""
-    present = copy(stored)
+def _existing_errors(resource: Resource, stored: Document) -> list[Cause]:
+    """Return the errors in a stored object that an earlier release accepted. They do not block other changes."""
+    normalized = copy(stored)
     try:
-        resource.normalize_and_default(present, IGNORE)
+        resource.normalize_and_default(normalized, IGNORE)
     except ApiError:
         return []
-    return _faults(resource, present)
+    return _validation_errors(resource, normalized)
 
 
 def _in_current_representation(resource: Resource, document: Document, old: Document) -> Document:
-    """The stored object as it would be stored today; fields that `document` leaves unchanged keep their stored
-    representation.
+    """Return the stored object as this release would normalize it.
 
-    An earlier version may have written what is left out now (`hostPort: 0`), or the other way round. That is no change: no
-    rule may refuse it, and no Deployment may replace its pods for it.
+    An earlier release may have written a field that is now omitted (`hostPort: 0`), or the reverse. Such a difference
+    must not fail validation or roll out a Deployment. Fields that the update leaves unchanged therefore get their
+    stored representation, both in the result and in `document`.
     """
     status = {"status": old["status"]} if "status" in old else {}
-    present = copy({name: value for name, value in old.items() if name != "status"})
+    normalized = copy({name: value for name, value in old.items() if name != "status"})
     try:
-        resource.normalize(present, IGNORE)
+        resource.normalize(normalized, IGNORE)
     except ApiError:
         return old
     if resource.completion is not None:
-        resource.completion.complete(present, but="status")
-    if present == {name: value for name, value in old.items() if name != "status"}:
+        resource.completion.complete(normalized, skip="status")
+    if normalized == {name: value for name, value in old.items() if name != "status"}:
         return old
-    places = [(document, present, old)]
-    if "spec" in document and "spec" in present:
-        places.append((document["spec"], present["spec"], old["spec"]))
-    for new, now, before in places:
-        for name, value in now.items():
-            if name in before and name != "metadata" and new.get(name) == value:
-                new[name] = now[name] = before[name]
-    return {**present, **status}
+    levels = [(document, normalized, old)]
+    if "spec" in document and "spec" in normalized:
+        levels.append((document["spec"], normalized["spec"], old["spec"]))
+    for new_fields, normalized_fields, stored_fields in levels:
+        for name, value in normalized_fields.items():
+            if name in stored_fields and name != "metadata" and new_fields.get(name) == value:
+                new_fields[name] = normalized_fields[name] = stored_fields[name]
+    return {**normalized, **status}
 
 
 def _with_status(document: Document, old: Document, metadata_parts: tuple[str, ...]) -> Document:
@@ -213,9 +213,9 @@ def _with_status(document: Document, old: Document, metadata_parts: tuple[str, .
     return result
 
 
-def _replace(document: Document, by: Document) -> None:
+def _replace(document: Document, replacement: Document) -> None:
     document.clear()
-    document.update(by)
+    document.update(replacement)
 
 
 def _check_identity(resource: Resource, meta: Document, old: Mapping[str, Any]) -> None:
@@ -235,12 +235,12 @@ def _check_identity(resource: Resource, meta: Document, old: Mapping[str, Any]) 
 
 
 def check_preconditions(resource: Resource, old: Mapping[str, Any], *, uid: str = "", revision: str | int = "") -> None:
-    """Check that a stored object's metadata is of the object and the state that the client meant.
+    """Check a stored object's metadata against the uid and resourceVersion that the client expects, if any.
 
     Raises:
-        ApiError: 409, it is not.
+        ApiError: 409, either of them differs.
     """
-    name, given = old["name"], str(revision or "")
+    name, resource_version = old["name"], str(revision or "")
     if uid and uid != old.get("uid"):
         raise conflict(
             resource.plural,
@@ -248,7 +248,7 @@ def check_preconditions(resource: Resource, old: Mapping[str, Any], *, uid: str 
             f"Precondition failed: UID in precondition: {uid}, UID in object meta: {old.get('uid')}",
             group=resource.group,
         )
-    if given and given != old.get("resourceVersion"):
+    if resource_version and resource_version != old.get("resourceVersion"):
         raise conflict(resource.plural, name, STALE, group=resource.group)
 
 
@@ -260,11 +260,11 @@ def prepare_delete(
     grace: int | None = None,
     propagation: str = "",
 ) -> Deletion:
-    """Decide what deleting an object leads to.
+    """Decide whether to remove an object at once or to mark it as terminating.
 
-    `grace` is the seconds that the client grants (None: the object's own setting); only graceful kinds heed it.
-    `propagation` is "Background", "Foreground" or "Orphan": what happens to the objects that this one owns; empty: as
-    the object's finalizers say, else as is usual for its kind.
+    `grace` is the requested grace period in seconds (None: the object's own setting). Only graceful kinds use it.
+    `propagation` is "Background", "Foreground" or "Orphan". If it is empty, the object's finalizers decide, and then
+    the kind's default.
 
     Raises:
         ApiError: 400, the propagation is unknown.
@@ -273,40 +273,41 @@ def prepare_delete(
         raise bad_request(f"propagationPolicy {propagation!r} is unknown: use one of {', '.join(PROPAGATION)}")
     document = copy(dict(current))
     meta = document["metadata"]
-    seconds = _grace(resource, document, grace)
+    seconds = _grace_seconds(resource, document, grace)
     if resource.graceful and "deletionTimestamp" in meta and seconds == meta.get("deletionGracePeriodSeconds"):
-        return Deletion(document, remove=False, reason=_held(resource, document, seconds))  # it is under way already
+        # Already terminating with this grace period.
+        return Deletion(document, remove=False, reason=_deletion_blocker(resource, document, seconds))
     resource.before_delete(document, context.timestamp)
     warning = ""
     if resource.propagation is None:
         propagation = ""
     elif not propagation and not {ORPHAN, FOREGROUND}.intersection(meta.get("finalizers", ())):
         propagation = resource.propagation
-        warning = ORPHANING.format(plural=resource.plural) if propagation == "Orphan" else ""
+        warning = ORPHAN_WARNING.format(plural=resource.plural) if propagation == "Orphan" else ""
     if propagation:
-        kept = [name for name in meta.get("finalizers", ()) if name not in (ORPHAN, FOREGROUND)]
-        meta["finalizers"] = [*kept, *PROPAGATION[propagation]]
+        other_finalizers = [name for name in meta.get("finalizers", ()) if name not in (ORPHAN, FOREGROUND)]
+        meta["finalizers"] = [*other_finalizers, *PROPAGATION[propagation]]
         if not meta["finalizers"]:
             del meta["finalizers"]
-    reason = _held(resource, document, seconds)
+    reason = _deletion_blocker(resource, document, seconds)
     if not reason:
         return Deletion(document, remove=True, warning=warning)
-    _mark(resource, document, context, seconds)
+    _mark_terminating(resource, document, context, seconds)
     return Deletion(document, remove=False, reason=reason, warning=warning)
 
 
-def _grace(resource: Resource, document: Document, asked: int | None) -> int:
+def _grace_seconds(resource: Resource, document: Document, requested: int | None) -> int:
     if not resource.graceful:
         return 0
     meta = document["metadata"]
     if "deletionTimestamp" in meta:  # a second request may only shorten the grace period
-        under_way = int(meta.get("deletionGracePeriodSeconds", 0))
-        return under_way if asked is None else min(under_way, grace_period(document, asked))
-    return grace_period(document, asked)
+        current_seconds = int(meta.get("deletionGracePeriodSeconds", 0))
+        return current_seconds if requested is None else min(current_seconds, grace_period(document, requested))
+    return grace_period(document, requested)
 
 
-def _held(resource: Resource, document: Document, seconds: int) -> str:
-    """What keeps a deleted object in the store; empty: nothing."""
+def _deletion_blocker(resource: Resource, document: Document, seconds: int) -> str:
+    """Return why a deleted object cannot be removed yet, or "" if it can."""
     if finalizers := document["metadata"].get("finalizers"):
         return f"waiting for finalizers {', '.join(finalizers)}"
     if resource is NAMESPACES and document.get("spec", {}).get("finalizers"):
@@ -316,23 +317,23 @@ def _held(resource: Resource, document: Document, seconds: int) -> str:
     return ""
 
 
-def _mark(resource: Resource, document: Document, context: Context, seconds: int) -> None:
+def _mark_terminating(resource: Resource, document: Document, context: Context, seconds: int) -> None:
     meta = document["metadata"]
-    moment = context.now + dt.timedelta(seconds=seconds)
+    deadline = context.now + dt.timedelta(seconds=seconds)
     if "deletionTimestamp" not in meta:
-        meta["deletionTimestamp"] = rfc3339(moment)
+        meta["deletionTimestamp"] = rfc3339(deadline)
         if "generation" in meta:
             meta["generation"] += 1
-    elif parse_time(meta["deletionTimestamp"]) > moment:
-        meta["deletionTimestamp"] = rfc3339(moment)
+    elif parse_time(meta["deletionTimestamp"]) > deadline:
+        meta["deletionTimestamp"] = rfc3339(deadline)
     meta["deletionGracePeriodSeconds"] = seconds
     if resource is NAMESPACES:
         document.setdefault("status", {})["phase"] = "Terminating"
 
 
 def should_delete_during_update(resource: Resource, document: Mapping[str, Any]) -> bool:
-    """Whether nothing holds an object that is being deleted any more: it must be removed now."""
+    """Whether a terminating object has no finalizers or grace period left, and must be removed now."""
     meta = document["metadata"]
-    return "deletionTimestamp" in meta and not _held(
+    return "deletionTimestamp" in meta and not _deletion_blocker(
         resource, dict(document), int(meta.get("deletionGracePeriodSeconds", 0)) if resource.graceful else 0
     )

@@ -1,12 +1,11 @@
-"""Normalize a document to its schema, or say where it does not fit.
+"""Normalizes a document to its schema, or reports where it does not match.
 
-Two outcomes are told apart, as Kubernetes does: a value of the wrong type refuses the whole document (400, the first one
-found), while unknown fields are an error, a warning or silence as the client chose (`mode`), and are pruned
-where they are not an error.
+As in Kubernetes, the first value of the wrong type rejects the whole document (400). Unknown fields cause an error, a
+warning or nothing, depending on `mode`, and are pruned.
 
-What else the walk does is what a trip through Go's structs would do to a document: nulls go, empty lists and maps of
-optional fields go, quantities, times and base64 get their canonical spelling. The result passes the compiled check, so
-the walk is taken once per change of a document, if at all.
+Normalizing has the effect of a round trip through Go's structs. It removes nulls and empty optional fields, and makes
+quantities, times and base64 canonical. The result passes the compiled check, so a document is walked at most once per
+change.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ QUANTITY_PATTERN = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"  # as Kuberne
 
 
 class DecodingError(ValueError):
-    """A value's type is not the field's."""
+    """A document does not match its schema."""
 
 
 def normalize(
@@ -37,7 +36,7 @@ def normalize(
 ) -> list[str]:
     """Normalize `document` to the schema, in place; return the warnings.
 
-    A partial document is about some fields alone, as an applied configuration: required ones that it leaves out stay out.
+    With `partial`, as for an apply configuration, missing required fields do not get their zero values.
 
     Raises:
         DecodingError: a value has the wrong type, or `mode` is Strict and a field is unknown.
@@ -48,7 +47,7 @@ def normalize(
     if check.is_valid(document):
         return []
     unknown: list[str] = []
-    _Walk(unknown, partial=partial).value(schema, document, "")
+    _Normalizer(unknown, partial=partial).value(schema, document, "")
     if not unknown or mode == IGNORE:
         return []
     messages = [f'unknown field "{path[:PATH_LIMIT]}"' for path in unknown[:CAUSE_LIMIT]]
@@ -63,7 +62,7 @@ def pruned(schema: Schema, value: dict[str, Any], path: str, unknown: list[str])
     Raises:
         DecodingError: a value has the wrong type.
     """
-    return _Walk(unknown, partial=True).object(schema, copy(value), path)
+    return _Normalizer(unknown, partial=True).object(schema, copy(value), path)
 
 
 _GO_TYPE = {
@@ -77,13 +76,13 @@ _GO_TYPE = {
 _ZERO: dict[str, Any] = {"string": "", "integer": 0, "number": 0, "boolean": False, "bytes": "", "quantity": "0"}
 
 
-class _Walk:
+class _Normalizer:
     def __init__(self, unknown: list[str], *, partial: bool) -> None:
         self.unknown = unknown
         self.partial = partial
 
     def value(self, schema: Schema, value: Any, path: str) -> Any:
-        """The value, normalized to the schema."""
+        """Return the value, normalized to the schema."""
         match schema.type:
             case "object":
                 return self.object(schema, value, path)
@@ -107,11 +106,11 @@ class _Walk:
                 if field.emptiness is not Emptiness.WRITTEN or field.zero is not None:
                     del value[name]
             else:
-                inner = value[name] = self.value(field.schema, value[name], at(path, name))
-                if not inner and field.emptiness is Emptiness.OMITTED:
+                normalized = value[name] = self.value(field.schema, value[name], at(path, name))
+                if not normalized and field.emptiness is Emptiness.OMITTED:
                     del value[name]
-                elif inner == [] and field.emptiness is Emptiness.WRITTEN:
-                    value[name] = None  # as a trip through protobuf leaves it
+                elif normalized == [] and field.emptiness is Emptiness.WRITTEN:
+                    value[name] = None  # as after a round trip through protobuf
         if not self.partial:
             for name, zero in schema.zeros:
                 value.setdefault(name, zero)
@@ -132,11 +131,11 @@ class _Walk:
         return [self.item(schema.item, member, at(path, index)) for index, member in enumerate(value)]
 
     def item(self, schema: Schema, value: Any, path: str) -> Any:
-        """A list's or map's member; Go reads null there as the type's zero."""
+        """Normalize an item of a list or map. As in Go, null becomes the type's zero value."""
         if value is None and schema.type != "object":
             return _ZERO.get(schema.type, [] if schema.type == "array" else {})
         if value is None:
-            value = {}  # whose own fields have zeros, too
+            value = {}  # its required fields get their zero values below
         return self.value(schema, value, path)
 
 
@@ -185,7 +184,7 @@ def _time(schema: Schema, text: str, path: str) -> str:
 
 
 def _type_error(schema: Schema, value: Any, path: str) -> DecodingError:
-    """Word the error as Go's decoder does, whose paths have no indexes; the exact path follows."""
+    """Return an error in the words of Go's decoder. Its paths have no indexes, so the exact path is appended."""
     plain = "".join(part.partition("]")[2] if index else part for index, part in enumerate(path.split("[")))
     exact = f" (at {path})" if plain != path else ""
     return DecodingError(

@@ -1,7 +1,6 @@
-"""Tables: what `get` prints, made by the server (meta.k8s.io/v1 Table).
+"""Builds the server-side tables that `get` prints (meta.k8s.io/v1 Table).
 
-Each kind brings its columns and a function from a document to cells (see `Resource`); here are the parts that they share:
-ages as kubectl writes them, and the document around the rows.
+Each `Resource` defines its own columns and rows. This module has the shared formatting and the Table document.
 """
 
 from __future__ import annotations
@@ -20,17 +19,17 @@ NONE, UNKNOWN, UNSET = "<none>", "<unknown>", "<unset>"
 
 
 def age(timestamp: str | None, now: dt.datetime) -> str:
-    """How long ago an RFC 3339 time was; "<unknown>" if there is none."""
+    """Format the time since an RFC 3339 timestamp, or return "<unknown>" if there is none."""
     return human_duration((now - parse_time(timestamp)).total_seconds()) if timestamp else UNKNOWN
 
 
 def created(document: Mapping[str, Any], now: dt.datetime) -> str:
-    """An object's age."""
+    """Return an object's age."""
     return age(document["metadata"].get("creationTimestamp"), now)
 
 
 def selector_text(labels: Mapping[str, str]) -> str:
-    """Labels as a selector column prints them."""
+    """Format labels for a Selector column."""
     return ",".join(f"{key}={labels[key]}" for key in sorted(labels)) or NONE
 
 
@@ -45,13 +44,13 @@ def table(
     continue_token: str = "",
     remaining: int = 0,
 ) -> dict[str, Any]:
-    """The Table of these objects.
+    """Return a Table of the objects.
 
-    `wide` says whether the columns of priority 1 are in it (clients choose among columns by themselves), `include` what
-    each row carries beside its cells: "Metadata", "Object" or "None". `revision`, `continue_token` and `remaining` are
-    those of the list that the objects come from.
+    `wide` includes the columns of priority 1, which clients can hide themselves. `include` selects how much of the
+    object each row contains: "Metadata", "Object" or "None". `revision`, `continue_token` and `remaining` come from the
+    list.
     """
-    chosen = [index for index, column in enumerate(resource.columns) if wide or column.priority == 0]
+    column_indexes = [index for index, column in enumerate(resource.columns) if wide or column.priority == 0]
     metadata: dict[str, Any] = {"resourceVersion": str(revision) if revision else ""}
     if continue_token:
         metadata["continue"] = continue_token
@@ -61,7 +60,7 @@ def table(
     rows = []
     for document in documents:
         cells = resource.row(dict(document), now)
-        row: dict[str, Any] = {"cells": [cells[index] for index in chosen]}
+        row: dict[str, Any] = {"cells": [cells[index] for index in column_indexes]}
         if include == "Metadata":
             row["object"] = {
                 "kind": "PartialObjectMetadata",
@@ -83,7 +82,7 @@ def table(
                 "description": column.description,
                 "priority": column.priority,
             }
-            for column in (resource.columns[index] for index in chosen)
+            for column in (resource.columns[index] for index in column_indexes)
         ],
         "rows": rows,
     }

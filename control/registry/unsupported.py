@@ -1,12 +1,9 @@
 """Warnings for valid Kubernetes fields and kinds that Steersman stores but does not implement yet.
 
-They round-trip unchanged; a client that writes one gets a warning. A path names a field that is set, and `[]` stands for
-every member of a list. A pod's host ports are named only where it has a network
-of its own: in the host's they need nobody's help. The list is meant to shrink: remove an entry with the commit that
-acts on its field.
+These fields round-trip unchanged, and a client that sets one gets a warning. In the paths, `[]` stands for every item
+of a list. Remove an entry in the commit that implements its field.
 
-Creating an object of a kind that nothing acts on yet also gets a warning, unless it is a dry run, which leaves nothing
-to be acted on.
+Creating an object of an unimplemented kind also gets a warning, except in a dry run, which stores nothing.
 """
 
 from __future__ import annotations
@@ -57,7 +54,7 @@ NOT_ACTED_ON: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("batch", "CronJob"): tuple(f"spec.jobTemplate.spec.template.spec.{path}" for path in _POD_SPEC),
 }
 
-# Kinds whose objects are kept and checked, and for which no controller or agent does anything yet.
+# Kinds that are stored and validated, but that no controller or agent acts on yet.
 WITHOUT_CONTROLLER: Final = frozenset(
     (
         ("certificates.k8s.io", "ClusterTrustBundle"),
@@ -73,7 +70,7 @@ WITHOUT_CONTROLLER: Final = frozenset(
 
 
 def without_controller(resource: Resource) -> list[str]:
-    """The warning for creating an object that nothing acts on yet."""
+    """Return the warning for creating an object that nothing acts on yet."""
     if (resource.group, resource.kind) in WITHOUT_CONTROLLER:
         return [
             f"{resource.kind} ({resource.api_version}) is stored but has no effect: Steersman does not implement it yet"
@@ -81,29 +78,29 @@ def without_controller(resource: Resource) -> list[str]:
     return []
 
 
-class _Place:
-    """Where listed fields are in a document: their paths as a tree, so that only what a document has is looked at.
+class _PathNode:
+    """A node in a trie of unsupported paths. With a trie, only the fields that a document has are visited.
 
     Attributes:
-        listed: the entries of `NOT_ACTED_ON` that end here, by their number in the list.
-        below: the places of an object's members by name, of a list's members as "[]".
+        indexes: the positions in `NOT_ACTED_ON` of the paths that end here.
+        children: the child nodes by field name, or "[]" for a list's items.
     """
 
-    __slots__ = ("below", "listed")
+    __slots__ = ("children", "indexes")
 
     def __init__(self) -> None:
-        self.listed: list[int] = []
-        self.below: dict[str, _Place] = {}
+        self.indexes: list[int] = []
+        self.children: dict[str, _PathNode] = {}
 
 
 @cache
-def _places(group: str, kind: str) -> _Place:
-    root = _Place()
-    for number, entry in enumerate(NOT_ACTED_ON.get((group, kind), ())):
-        place = root
+def _path_tree(group: str, kind: str) -> _PathNode:
+    root = _PathNode()
+    for index, entry in enumerate(NOT_ACTED_ON.get((group, kind), ())):
+        node = root
         for part in _parts(entry):
-            place = place.below.setdefault(part, _Place())
-        place.listed.append(number)
+            node = node.children.setdefault(part, _PathNode())
+        node.indexes.append(index)
     return root
 
 
@@ -112,15 +109,15 @@ def _parts(path: str) -> tuple[str, ...]:
 
 
 def warnings(resource: Resource, document: Document) -> list[str]:
-    """One sentence for each listed field that the document sets."""
-    found: set[int] = set()
-    listed = _places(resource.group, resource.kind)
-    if listed.below:
-        _find(listed, document, found)
-    if not found:
+    """Return a warning for each unsupported field that the document sets."""
+    indexes: set[int] = set()
+    root = _path_tree(resource.group, resource.kind)
+    if root.children:
+        _collect_set_fields(root, document, indexes)
+    if not indexes:
         return []
     entries = NOT_ACTED_ON[resource.group, resource.kind]
-    return [_warning(entries[number]) for number in sorted(found)]
+    return [_warning(entries[index]) for index in sorted(indexes)]
 
 
 def _warning(entry: str) -> str:
@@ -130,14 +127,14 @@ def _warning(entry: str) -> str:
     return f"{path} is stored but has no effect: Steersman does not implement it yet"
 
 
-def _find(place: _Place, holder: Any, found: set[int]) -> None:
-    """Collect the numbers of the listed fields that are set in a value."""
-    if holder in (None, "", [], {}):
+def _collect_set_fields(node: _PathNode, value: Any, indexes: set[int]) -> None:
+    """Add the indexes of the unsupported paths that are set in `value` to `indexes`."""
+    if value in (None, "", [], {}):
         return
-    found.update(place.listed)
-    if isinstance(holder, dict):
-        for name in place.below.keys() & holder.keys():
-            _find(place.below[name], holder[name], found)
-    elif isinstance(holder, list) and "[]" in place.below:
-        for member in holder:
-            _find(place.below["[]"], member, found)
+    indexes.update(node.indexes)
+    if isinstance(value, dict):
+        for name in node.children.keys() & value.keys():
+            _collect_set_fields(node.children[name], value[name], indexes)
+    elif isinstance(value, list) and "[]" in node.children:
+        for member in value:
+            _collect_set_fields(node.children["[]"], member, indexes)

@@ -1,10 +1,9 @@
-"""Several versions of one built-in kind: one is stored, the others are views of it.
+"""Serves additional versions of a built-in kind by converting to and from its storage version, the hub.
 
-`version_of` makes a `Resource` of another version out of the stored one's and two pure functions between their
-documents. What the stored version's functions do (defaults, validation, what an update carries over, table cells) is
-done for the other by converting there and back, so that a rule is written once. The functions must lose nothing:
-`from_hub(to_hub(d)) == d` for documents with their defaults, and the other way round, if need be by keeping in
-annotations what one version cannot say (as autoscaling/v1 does).
+`version_of` derives a `Resource` from the hub and two pure conversion functions. Defaulting, validation, update rules
+and table rows convert the document and call the hub's functions, so each rule is written once. Conversion must be
+lossless in both directions: `from_hub(to_hub(d)) == d` for defaulted documents. Fields that a version cannot represent
+are kept in annotations, as in autoscaling/v1.
 
 Errors name the stored version's fields, as Kubernetes' do (it validates its internal version).
 """
@@ -24,83 +23,80 @@ Convert = Callable[[Document], Document]
 
 
 class PureConversion:
-    """Conversion by two functions that need nobody else."""
+    """A `Conversion` that calls two pure functions, and no webhook."""
 
     def __init__(self, to_hub: Convert, from_hub: Convert) -> None:
         self._to_hub = to_hub
         self._from_hub = from_hub
 
-    def is_stored_as_served(self, value: bytes) -> bool:  # noqa: ARG002 - of no document of a second version
-        """Never: every document contains the stored version's name."""
+    def is_stored_as_served(self, value: bytes) -> bool:  # noqa: ARG002 - required by the protocol
+        """Return False, because every stored document has the hub's apiVersion."""
         return False
 
     async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Stored documents in this version's representation."""
         return [self._from_hub(document) for document in documents]
 
     async def to_storage(self, document: Document) -> Document:
-        """A document of this version in the stored one's representation."""
         return self._to_hub(document)
 
 
-def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, **own: Any) -> Resource:
-    """The kind of `hub` at another version (or, by `group=…`, in another group).
+def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, **overrides: Any) -> Resource:
+    """Return a `Resource` that serves the hub's kind at another version, or in another group (`group=…`).
 
-    `to_hub` and `from_hub` convert the content of a document they may change and return it; apiVersion and kind are set
-    here. `own` replaces further attributes of the Resource (columns and row, selectable, …); `row` of this version gets
-    documents of this version, while an inherited one gets the hub's.
+    `to_hub` and `from_hub` may modify their argument, and need not set apiVersion and kind. `overrides` replaces other
+    attributes of the Resource, such as `columns`. An overriding `row` receives documents of this version.
     """
-    group = own.pop("group", hub.group)
+    group = overrides.pop("group", hub.group)
     api_version = f"{group}/{version}" if group else version
 
-    def up(document: Document) -> Document:
+    def as_hub(document: Document) -> Document:
         converted = to_hub(document)
         converted["apiVersion"], converted["kind"] = hub.api_version, hub.kind
         return converted
 
-    def down(document: Document) -> Document:
+    def as_served(document: Document) -> Document:
         converted = from_hub(document)
-        converted["apiVersion"], converted["kind"] = api_version, own.get("kind", hub.kind)
+        converted["apiVersion"], converted["kind"] = api_version, overrides.get("kind", hub.kind)
         return converted
 
-    def there_and_back(change: Callable[[Document], None]) -> Callable[[Document], None]:
-        def changed(document: Document) -> None:
-            stored = up(copy(document))
+    def via_hub(change: Callable[[Document], None]) -> Callable[[Document], None]:
+        def apply_change(document: Document) -> None:
+            stored = as_hub(copy(document))
             change(stored)
-            _become(document, down(stored))
+            _replace(document, as_served(stored))
 
-        return changed
+        return apply_change
 
     def prepare_for_update(new: Document, old: Document) -> None:
-        stored = up(copy(new))
-        hub.prepare_for_update(stored, up(copy(old)))
-        _become(new, down(stored))
+        stored = as_hub(copy(new))
+        hub.prepare_for_update(stored, as_hub(copy(old)))
+        _replace(new, as_served(stored))
 
     def validate(document: Document, errors: ErrorList) -> None:
-        hub.validate(up(copy(document)), errors)
+        hub.validate(as_hub(copy(document)), errors)
 
     def validate_update(new: Document, old: Document, errors: ErrorList) -> None:
-        hub.validate_update(up(copy(new)), up(copy(old)), errors)
+        hub.validate_update(as_hub(copy(new)), as_hub(copy(old)), errors)
 
     def validate_status(new: Document, old: Document, errors: ErrorList) -> None:
-        hub.validate_status(up(copy(new)), up(copy(old)), errors)
+        hub.validate_status(as_hub(copy(new)), as_hub(copy(old)), errors)
 
     def initial_status(document: Document) -> Document | None:
-        status = hub.initial_status(up(copy(document)))
+        status = hub.initial_status(as_hub(copy(document)))
         if status is None:
             return None
-        shown: Document | None = down({**up(copy(document)), "status": status}).get("status")
-        return shown
+        served_status: Document | None = as_served({**as_hub(copy(document)), "status": status}).get("status")
+        return served_status
 
     def row(document: Document, now: dt.datetime) -> list[Any]:
         assert hub.row is not None
-        return hub.row(up(copy(document)), now)
+        return hub.row(as_hub(copy(document)), now)
 
-    made: dict[str, Any] = {
+    attributes: dict[str, Any] = {
         "group": group,
         "version": version,
-        "default": there_and_back(hub.default),
-        "prepare_for_create": there_and_back(hub.prepare_for_create),
+        "default": via_hub(hub.default),
+        "prepare_for_create": via_hub(hub.prepare_for_create),
         "prepare_for_update": prepare_for_update,
         "validate": validate,
         "validate_update": validate_update,
@@ -109,11 +105,11 @@ def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, 
         "row": row,
         "definition": "",
         "hub": hub,
-        "conversion": PureConversion(up, down),
+        "conversion": PureConversion(as_hub, as_served),
     }
-    return replace(hub, **(made | own))
+    return replace(hub, **(attributes | overrides))
 
 
-def _become(document: Document, by: Document) -> None:
+def _replace(document: Document, replacement: Document) -> None:
     document.clear()
-    document.update(by)
+    document.update(replacement)
