@@ -26,7 +26,7 @@ from msgspec.structs import replace
 from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
 from node.envoy.manager import EnvoyManager
-from node.envoy.process import find
+from node.envoy.program import bundled_envoy
 from node.state.assignments import Assignments
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.ingress import Ingress
@@ -111,7 +111,16 @@ def _static(port: int, route: dict[str, Any], folder: Path, headers: Mapping[str
 
 def _start(configuration: dict[str, Any]) -> subprocess.Popen[bytes]:
     text = json.dumps(configuration)
-    command = [str(find()), "--config-yaml", text, "--disable-hot-restart", "--concurrency", "2", "--log-level", "off"]
+    command = [
+        str(bundled_envoy()),
+        "--config-yaml",
+        text,
+        "--disable-hot-restart",
+        "--concurrency",
+        "2",
+        "--log-level",
+        "off",
+    ]
     return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 

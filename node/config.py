@@ -35,6 +35,7 @@ class AgentConfig:
     registration: Registration = field(default_factory=Registration)
     default_runtime: str | None = None  # the program that replaces runc; None: chosen by the cgroup version
     kubelet_port: int = 0  # on which the kubelet API is served; 0: it is not
+    envoy_path: Path | None = None  # None: the bundled Envoy
 
     @property
     def logs_dir(self) -> Path:

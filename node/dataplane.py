@@ -55,6 +55,7 @@ class DataPlane:
             sleep,
             config.sandboxes_dir,
             partial(events.about, warning=True),
+            config.envoy_path,
         )
         own_addresses = config.address, config.registration.external_ip
         self.balancers = NodeBalancers(own_addresses, assignments, self._ports_in_use_changed, clock, sleep)

@@ -171,6 +171,11 @@ def main() -> None:
     help="Replacement for runc in pods without a RuntimeClass, such as nvidia or crun.",
 )
 @click.option(
+    "--envoy-path",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False, executable=True),
+    help="Envoy binary to run instead of the bundled one. Its checksum is not verified. A running Envoy is not replaced.",
+)
+@click.option(
     "--proxy-mode",
     type=click.Choice(MODES),
     default=MODES[0],
@@ -213,6 +218,7 @@ def run(
     proxy_mode: str,
     kubelet_dir: Path,
     default_runtime: str | None,
+    envoy_path: Path | None,
     manage_firewall: bool,
     resolv_conf: str,
     max_pods: int,
@@ -251,6 +257,7 @@ def run(
         pressure,
         registered_as,
         default_runtime=default_runtime,
+        envoy_path=envoy_path and envoy_path.absolute(),
     )
     # Containers run as any user and read what is made here for them. Private files are given an explicit mode.
     os.umask(0o022)

@@ -20,7 +20,8 @@ from msgspec.structs import replace
 
 from net.view import OpenPort
 from node.envoy.owners import WarnOwner, ignore_warning
-from node.envoy.process import EnvoyProcess, find
+from node.envoy.process import EnvoyProcess
+from node.envoy.program import bundled_envoy
 from node.host.isolation import Sleep
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
@@ -64,7 +65,9 @@ class EnvoyManager:
         sleep: Sleep = asyncio.sleep,
         pod_namespaces: Path | None = None,
         warn_owner: WarnOwner = ignore_warning,
+        program: Path | None = None,
     ) -> None:
+        self._program = program  # None: the bundled Envoy
         self.process = EnvoyProcess(folder, node, pod_namespaces)
         self._folder = folder
         self._node = node
@@ -158,15 +161,23 @@ class EnvoyManager:
     async def _supervise(self) -> None:
         """Start Envoy, and start it again when it ended."""
         reported_pid = 0
+        started = False
         while True:
             try:
-                if not self.process.pid:
+                if self.process.pid:
+                    self._problem = ""
+                else:
                     self._joined(False)
                     self._set_open_ports(frozenset())
                     self._published.set()
-                    self.process.start(find())
+                    self.process.start(self._program or await asyncio.to_thread(bundled_envoy))
+                    if started and self._program:
+                        self._report_problem(
+                            "ProxyMissing",
+                            f"{self._program} (--envoy-path) exited: see {self._folder / 'envoy.log'}",
+                        )
+                    started = True
                 await self.process.rotate_log()
-                self._problem = ""
                 if self.process.runs_as_root and self.process.pid != reported_pid:
                     reported_pid = self.process.pid
                     self._report_problem(

@@ -10,6 +10,7 @@ import aiohttp
 import pytest
 
 from node.envoy import sandbox
+from node.envoy.program import bundled_envoy
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.test_proxy import echo
 from tests.patience import until
@@ -63,3 +64,19 @@ async def test_a_root_envoy_serves_until_it_is_replaced_by_a_confined_one(
     await node.until(
         session, lambda *_: "/after-rotation" in (process.folder / "access.log").read_text(), f"/{'x' * 8000}"
     )
+
+
+async def test_another_envoy_is_confined_too_and_reported_if_it_exits(
+    node: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr("node.envoy.manager.CHECK_PERIOD_S", 0.1)
+    node.proxy._program = program = tmp_path / "proxy"
+    program.symlink_to("/bin/false")
+    node.service("web", await node.backend(echo))
+    node.serve(ingress(rule("/")))
+    await until(lambda: node.events, "the failed start is reported")
+    assert f"{program} (--envoy-path) exited" in node.events[0][1]
+    program.unlink()
+    program.symlink_to(bundled_envoy())
+    await node.until(session, lambda status, _: status == 200)
+    assert status_of(node.proxy.process.pid)["Uid"] == "60999"
