@@ -1,7 +1,8 @@
 """Builds releases: virtual environments that work in any directory, with Steersman and all its dependencies.
 
-A release is for one Python version and one architecture. For this machine's, the dependencies are copied from the running
-installation, so that nothing is downloaded and what was tested is what ships. For any other, pip downloads the same versions.
+A release is for one Python version and one architecture. An archive has the dependencies that requirements.lock names. For
+this machine's platform they are copied from .venv, where scripts/setup has installed them from the lock file. For any other
+platform, pip downloads them and verifies their hashes.
 
     python -m installer.packing ARCHIVE [--python 3.13] [--arch aarch64] [--convert]
 """
@@ -17,8 +18,7 @@ import sys
 import tarfile
 import tempfile
 import zipfile
-from collections.abc import Iterable, Iterator
-from importlib.metadata import Distribution, distribution, distributions
+from importlib.metadata import Distribution, distribution
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -33,6 +33,7 @@ from installer.hostfacts import PYTHONS
 from steersman.version import VERSION
 
 VERSION_FILE: Final = "VERSION"
+LOCK_FILE: Final = Path(__file__).with_name("requirements.lock")
 COMPILED_FILE: Final = "COMPILED"  # present once the bytecode exists
 SERVER_PACKAGES: Final = ("control", "node", "net", "lab", "installer", "monitoring", "examples")
 PROGRAMS: Final = {
@@ -67,13 +68,21 @@ class Platform(NamedTuple):
     def site_packages(self, release: Path) -> Path:
         return release / "lib" / f"python{self.python}" / "site-packages"
 
-    def requirements(self, package: Distribution) -> list[Requirement]:
-        """What a package needs on this platform."""
+    def needs(self, requirement: Requirement) -> bool:
+        """Return whether a requirement applies to this platform."""
         markers = {"extra": "", "sys_platform": "linux", "platform_system": "Linux", "os_name": "posix"}
         markers |= {"python_version": self.python, "python_full_version": f"{self.python}.0"}
         markers["platform_machine"] = self.architecture
-        needs = map(Requirement, package.requires or ())
-        return [need for need in needs if need.marker is None or need.marker.evaluate(markers)]
+        return requirement.marker is None or requirement.marker.evaluate(markers)
+
+    def locked(self, lock_file: Path = LOCK_FILE) -> dict[str, list[str]]:
+        """Return this platform's entries of a lock file: NAME==VERSION, and its hashes."""
+        entries = {}
+        for line in lock_file.read_text().replace("\\\n", "").splitlines():
+            text, *hashes = map(str.strip, line.partition("#")[0].split("--hash="))
+            if text and self.needs(requirement := Requirement(text)):
+                entries[f"{requirement.name}{requirement.specifier}"] = hashes
+        return entries
 
 
 class Release(NamedTuple):
@@ -128,7 +137,8 @@ def _installed_dependencies() -> list[Distribution]:
         name = canonicalize_name(pending.pop())
         if name not in packages:
             packages[name] = distribution(name)
-            pending += [need.name for need in Platform.native().requirements(packages[name])]
+            requirements = map(Requirement, packages[name].requires or ())
+            pending += [requirement.name for requirement in requirements if Platform.native().needs(requirement)]
     return [package for name, package in sorted(packages.items()) if name != "steersman"]
 
 
@@ -158,7 +168,7 @@ def assemble(directory: Path, release: Release) -> None:
         for package in _installed_dependencies():
             _copy_package(package, site)
     else:
-        _download_dependencies(site, release.platform, distributions())
+        _download_dependencies(site, release.platform, LOCK_FILE)
 
 
 def _create_environment(directory: Path, release: Release) -> Path:
@@ -196,47 +206,33 @@ def _is_needed(parts: tuple[str, ...]) -> bool:
     return ".." not in parts and "tests" not in parts[1:3]
 
 
-def _download_dependencies(site: Path, target: Platform, tested: Iterable[Distribution]) -> None:
-    """Add the dependencies of the packages in `site`, in the versions of `tested` if those exist for the target.
-
-    The dependencies are followed here, because pip would evaluate their markers for this machine.
-    """
-    versions: dict[str, str] = {canonicalize_name(package.name): package.version for package in tested}
+def _download_dependencies(site: Path, target: Platform, lock_file: Path) -> None:
+    """Add the locked packages to `site`. Their markers are evaluated here, because pip would do that for this machine."""
     tags = [f"manylinux_2_{minor}" for minor in GLIBC_MINORS] + ["manylinux2014"]
     pip: list[str] = [sys.executable, "-m", "pip", "download", "--quiet", "--disable-pip-version-check", "--no-deps"]
     pip += ["--only-binary=:all:", f"--python-version={target.python}"]
     pip += [f"--platform={tag}_{target.architecture}" for tag in tags]
-    while missing := dict(_missing_requirements(site, target)):
-        with tempfile.TemporaryDirectory() as wheels:
-            pinned = {name: f"{name}=={versions[name]}" if name in versions else need for name, need in missing.items()}
-            try:
-                run(*pip, "--dest", wheels, *pinned.values())
-            except InstallError:
-                for name, need in missing.items():
-                    _download_one([*pip, "--dest", wheels], pinned[name], need, target)
-            for wheel in Path(wheels).glob("*.whl"):
-                _unpack_wheel(wheel, site)
-
-
-def _missing_requirements(site: Path, target: Platform) -> Iterator[tuple[str, str]]:
-    packages = list(distributions(path=[str(site)]))
-    present = {canonicalize_name(package.name) for package in packages}
-    for package in packages:
-        for need in target.requirements(package):
-            if canonicalize_name(need.name) not in present:
-                yield canonicalize_name(need.name), f"{need.name}{need.specifier}"
-
-
-def _download_one(pip: list[str], pinned: str, requirement: str, target: Platform) -> None:
-    try:
-        run(*pip, pinned)
-    except InstallError:
-        click.echo(f"warning: cannot download {pinned} for {target}; trying {requirement}", err=True)
+    with tempfile.TemporaryDirectory() as wheels:
+        requirements = Path(wheels, "requirements.txt")
+        entries = target.locked(lock_file).items()
+        requirements.write_text("\n".join(" --hash=".join([pin, *hashes]) for pin, hashes in entries))
         try:
-            run(*pip, requirement)
+            run(*pip, "--dest", wheels, "--require-hashes", "--requirement", requirements)
         except InstallError as error:
             reason = str(error).partition("` failed: ")[2]
-            raise InstallError(f"pip cannot download {requirement} for {target}: {reason}") from None
+            raise InstallError(f"pip cannot download the packages of {lock_file.name} for {target}: {reason}") from None
+        for wheel in Path(wheels).glob("*.whl"):
+            _unpack_wheel(wheel, site)
+
+
+def check_locked() -> None:
+    """Raise InstallError if the running installation has a dependency that the lock file does not name."""
+    installed = {f"{canonicalize_name(package.name)}=={package.version}" for package in _installed_dependencies()}
+    if unlocked := sorted(installed - Platform.native().locked().keys()):
+        raise InstallError(
+            f"installed, but not in {LOCK_FILE}: {', '.join(unlocked)}. Run scripts/lock-dependencies if pyproject.toml "
+            "has changed. Otherwise delete .venv, and run scripts/setup"
+        )
 
 
 def _unpack_wheel(wheel: Path, site: Path) -> None:
@@ -257,7 +253,11 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
         source_site = source.platform.site_packages(Path(unpacked))
         for package in source_site.glob("steersman*"):
             shutil.copytree(package, site / package.name, ignore=shutil.ignore_patterns("__pycache__"))
-        _download_dependencies(site, target, distributions(path=[str(source_site)]))
+    lock_file = site / "steersman_servers" / "installer" / LOCK_FILE.name
+    if not lock_file.exists():  # Steersman 0.3 and earlier
+        click.echo(f"warning: {archive} has no lock file, so it gets the dependencies of {LOCK_FILE}", err=True)
+        lock_file = LOCK_FILE
+    _download_dependencies(site, target, lock_file)
 
 
 def build(output: Path, target: Platform, source: Path | None = None) -> Release:
@@ -268,6 +268,8 @@ def build(output: Path, target: Platform, source: Path | None = None) -> Release
         if source is not None:
             convert(source, directory, target)
         else:
+            if sys.platform == "linux":
+                check_locked()
             running = running_release()
             assemble(directory, running if target == running.platform else running.for_platform(target))
         if target.python == Platform.native().python:

@@ -3,7 +3,7 @@
 usage: setup_venv.py base|dev
 
 uv installs the packages, because it is several times faster than pip. It gets pip's settings for the package index.
-If uv fails, pip takes over.
+If uv fails, pip takes over. Both install the run-time dependencies from the lock file, and verify their hashes.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import ast
 import hashlib
 import importlib.util
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -26,7 +27,15 @@ VENV: Final = ROOT / ".venv"
 PYTHON: Final = VENV / "bin" / "python"
 STAMP: Final = VENV / ".stamp"
 HALF_MADE: Final = VENV / ".half-made"  # left by a run that was killed
-INPUTS: Final = ("pyproject.toml", "sdk/pyproject.toml", "generate.py", "sdk/generate.py", "scripts/setup_venv.py")
+LOCK_FILE: Final = "installer/requirements.lock"
+INPUTS: Final = (
+    LOCK_FILE,
+    "pyproject.toml",
+    "sdk/pyproject.toml",
+    "generate.py",
+    "sdk/generate.py",
+    "scripts/setup_venv.py",
+)
 PIP_SECTIONS: Final = ("global", "install", ":env:")  # later ones take precedence
 UV_SETTINGS: Final = {  # pip's setting -> the variable that uv reads
     "index-url": "UV_DEFAULT_INDEX",
@@ -102,6 +111,7 @@ def install_with_uv(pip: list[str], build_requirements: list[str], extras: list[
             *install,
             "pip",
             *build_requirements,
+            f"--requirements={LOCK_FILE}",
             "--requirements=pyproject.toml",
             *(f"--extra={name}" for name in extras),
         ],
@@ -122,6 +132,10 @@ def install(extras: list[str]) -> None:
     if not install_with_uv(pip, build_requirements, extras):
         pip_install = [*pip, "install", "--quiet", "--no-warn-script-location"]
         subprocess.run([*pip_install, "--ignore-installed", "pip"], check=True)
+        subprocess.run([*pip_install, "--require-hashes", f"--requirement={LOCK_FILE}"], check=True)
+        constraints = VENV / "constraints.txt"  # without hashes, or pip would demand them for the other packages too
+        constraints.write_text(re.sub(r"\\\s+--hash=\S+", "", (ROOT / LOCK_FILE).read_text()))
+        pip_install.append(f"--constraint={constraints}")
         subprocess.run([*pip_install, *build_requirements], check=True)
         target = f".[{','.join(extras)}]" if extras else "."
         subprocess.run([*pip_install, "--no-build-isolation", "--editable", target], check=True)

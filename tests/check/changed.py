@@ -15,6 +15,7 @@ PACKAGES = {"control", "node", "net", "lab", "installer", "sdk", "tests"}  # bet
 EVERYTHING = (
     "pyproject.toml",
     "sdk/pyproject.toml",
+    "installer/requirements.lock",
     "generate.py",
     "sdk/generate.py",
     "scripts/setup",

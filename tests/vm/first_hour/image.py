@@ -16,6 +16,7 @@ import zipfile
 from collections.abc import Callable
 from pathlib import Path
 
+from installer.packing import Platform
 from tests.world import names
 from tests.world.world import ROOT
 
@@ -136,7 +137,8 @@ def debian_mirror(directory: Path) -> None:
 
 def requirements() -> list[str]:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
-    return [*project["build-system"]["requires"], *project["project"]["dependencies"], "editables", "pip", "uv"]
+    locked = Platform(PYTHON_VERSION, "x86_64").locked()
+    return [*project["build-system"]["requires"], *locked, "editables", "pip", "uv"]
 
 
 def python_index(directory: Path) -> None:
