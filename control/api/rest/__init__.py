@@ -1,14 +1,14 @@
 """Kubernetes' REST protocol: HTTPS in front of the same handlers that gRPC has.
 
-server      the port: TLS, aiohttp           connection   ordinary requests
-router      path and method → verb; errors → Status
-request     one request                      responses    its response
-query       what its parameters mean         negotiation  JSON, YAML, Tables
-bodies      JSON, YAML and patches
-reads       get, list                        writes       create, update, patch, delete
-watches     watch                            discovery    /api, /apis
-health      /healthz, /livez, /readyz        streams      exec, attach, port-forward, logs
-aggregation groups that other servers have   audit, metrics
+server        the HTTPS port                  connection    the fast path for short requests
+router        dispatch by path and method     request       the state of one request
+responses     bodies, headers and errors      query         query parameters
+negotiation   JSON, YAML, protobuf, Tables    bodies        request bodies and patches
+reads         get and list                    writes        create, update, patch and delete
+watches       watch                           discovery     /api and /apis
+health        /healthz, /livez and /readyz    streams       exec, attach, port-forward and logs
+aggregation   API groups of other servers     audit         audit log entries
+metrics       request metrics
 """
 
 from __future__ import annotations

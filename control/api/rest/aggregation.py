@@ -1,9 +1,10 @@
 """API aggregation: forwards requests for API groups that another server implements, as kube-aggregator does.
 
 Every member follows the APIServices in its own store. A request for a group and version whose APIService names a
-Service is handed to it as it came, over TLS with this member's certificate, with the caller in `X-Remote-User`,
-`X-Remote-Group` and `X-Remote-Extra-…`; the caller's own credentials are not forwarded. The remote server trusts those
-headers from members alone, as the ConfigMap kube-system/extension-apiserver-authentication instructs it.
+Service is forwarded to that Service unchanged, over TLS with this member's certificate, with the caller in
+`X-Remote-User`, `X-Remote-Group` and `X-Remote-Extra-…`; the caller's own credentials are not forwarded. The remote
+server trusts those headers from members alone, as the ConfigMap kube-system/extension-apiserver-authentication
+instructs it.
 
 The leader writes an APIService for each group and version served here, removes those that are no longer served, and
 records for each remote one whether its Service can be reached (`reconcile`).
@@ -40,36 +41,33 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger("control.aggregation")
 
-LOOK_EVERY_S: Final = 10.0  # between checks of remote APIs: this is how long kubectl waits for one that comes back
-LOOK_TIMEOUT_S: Final = 5.0
-REQUEST_TIMEOUT_S: Final = 3600.0  # watches through it are long-running
+LOOK_EVERY_S: Final = 10.0  # between availability checks: a recovered API stays unavailable for up to this long
+CHECK_TIMEOUT_S: Final = 5.0
+REQUEST_TIMEOUT_S: Final = 3600.0  # long, because watches are forwarded too
 AUTHENTICATION_CONFIG_MAP: Final = "extension-apiserver-authentication"
 MANAGED: Final = "kube-aggregator.kubernetes.io/automanaged"
 GROUP_PRIORITY, VERSION_PRIORITY = 17_000, 15  # as Kubernetes gives most of its groups
 CUSTOM_PRIORITY: Final = 1_000
 CHUNK: Final = 32 << 10
-HEADER_SAFE: Final = (
-    "!#$&'*+-.^_`|~"  # what else a header's name may hold; the rest of an attribute's name is percent-encoded
-)
+HEADER_SAFE: Final = "!#$&'*+-.^_`|~"  # punctuation allowed in a header name; other characters are percent-encoded
 Document = dict[str, Any]
 
 
 class Aggregation:
-    """The remote APIs that a member knows.
+    """The aggregated APIs that a member knows.
 
     Attributes:
-        kinds: what each serves, as its own discovery says (APIResource), by group and version; `generation` grows when
-            that changes.
-        documents: where each publishes its schemas: the entries of its index of OpenAPI v3, by their paths
-            (apis/GROUP/VERSION).
-        caught_up: whether the APIServices that were there when it began are known.
+        kinds: the APIResources in each API's own discovery, by group and version.
+        generation: incremented when `kinds` changes.
+        documents: each API's entry in its server's OpenAPI v3 index, by path (apis/GROUP/VERSION).
+        caught_up: whether the APIServices that existed at startup have been loaded.
     """
 
     def __init__(self, context: ApiContext, client: WebhookClient) -> None:
         self._context = context
         self._client = client
         self._remote: dict[tuple[str, str], Document] = {}
-        self._available_apis: set[tuple[str, str]] = set()  # of `_remote`, those that the leader has reached
+        self._available_apis: set[tuple[str, str]] = set()  # the keys of `_remote` that are Available
         self._changed = asyncio.Event()
         self.kinds: dict[tuple[str, str], list[Document]] = {}
         self.generation = 0
@@ -85,7 +83,7 @@ class Aggregation:
         async with aclosing(changes):
             for kv in (await store.range(API_SERVICES.prefix, revision=revision)).kvs:
                 stored[kv.key] = registry.decode_stored(kv.value)
-            self._arrange(stored)
+            self._index_services(stored)
             self.caught_up = True
             async for batch in changes:
                 for event in batch.events:
@@ -93,9 +91,9 @@ class Aggregation:
                         stored.pop(event.key, None)
                     else:
                         stored[event.key] = registry.decode_stored(event.value)
-                self._arrange(stored)
+                self._index_services(stored)
 
-    def _arrange(self, stored: Mapping[str, Document]) -> None:
+    def _index_services(self, stored: Mapping[str, Document]) -> None:
         served = [document for document in stored.values() if document["spec"].get("service")]
         specs = [document["spec"] for document in served]
         self._available_apis = {
@@ -110,7 +108,7 @@ class Aggregation:
             self._changed = asyncio.Event()
 
     def remote(self, path: str) -> Document | None:
-        """The spec of the APIService that serves a path remotely; None: it is served here."""
+        """Return the spec of the APIService that serves a path remotely, or None if it is served here."""
         if not self._remote:
             return None
         match path.removeprefix("/openapi/v3").split("/", 4):
@@ -119,20 +117,20 @@ class Aggregation:
         return None
 
     async def explore(self) -> None:
-        """Learn the kinds of remote APIs, for discovery, until cancelled: those that answer are shown."""
+        """Poll the discovery documents of remote APIs, until cancelled. APIs that do not respond are left out."""
         while True:
-            found: dict[tuple[str, str], list[Document]] = {}
+            discovered: dict[tuple[str, str], list[Document]] = {}
             documents: dict[str, Document] = {}
-            for place, spec in list(self._remote.items()):
-                path = f"/apis/{place[0]}/{place[1]}"
+            for api, spec in list(self._remote.items()):
+                path = f"/apis/{api[0]}/{api[1]}"
                 with suppress(WebhookError, aiohttp.ClientError, OSError, TimeoutError, ValueError, ApiError):
-                    async with self._client.opened(_config(spec), "GET", path, [], b"", LOOK_TIMEOUT_S) as answer:
-                        kinds = (await _document(answer)).get("resources")
+                    async with self._client.opened(_config(spec), "GET", path, [], b"", CHECK_TIMEOUT_S) as response:
+                        kinds = (await _document(response)).get("resources")
                         if isinstance(kinds, list):
-                            found[place] = [kind for kind in kinds if isinstance(kind, dict) and kind.get("name")]
-                    documents |= await self._described(spec, path.removeprefix("/"))
-            if found != self.kinds:
-                self.kinds = found
+                            discovered[api] = [kind for kind in kinds if isinstance(kind, dict) and kind.get("name")]
+                    documents |= await self._openapi_entry(spec, path.removeprefix("/"))
+            if discovered != self.kinds:
+                self.kinds = discovered
                 self.generation += 1
             self.documents = documents
             changed = self._changed
@@ -140,12 +138,13 @@ class Aggregation:
                 async with asyncio.timeout(LOOK_EVERY_S):
                     await changed.wait()
 
-    async def _described(self, spec: Mapping[str, Any], path: str) -> dict[str, Document]:
-        """The entry of a remote API in its server's index of OpenAPI v3; nothing where there is none. Raises as
-        `opened`, or ValueError.
+    async def _openapi_entry(self, spec: Mapping[str, Any], path: str) -> dict[str, Document]:
+        """Fetch an API's entry in its server's OpenAPI v3 index, as `{path: entry}`. Return {} if it has none.
+
+        Raises ValueError, and the errors of `WebhookClient.opened`.
         """
-        async with self._client.opened(_config(spec), "GET", "/openapi/v3", [], b"", LOOK_TIMEOUT_S) as answer:
-            paths = (await _document(answer)).get("paths")
+        async with self._client.opened(_config(spec), "GET", "/openapi/v3", [], b"", CHECK_TIMEOUT_S) as response:
+            paths = (await _document(response)).get("paths")
         entry = paths.get(path) if isinstance(paths, dict) else None
         return {path: entry} if isinstance(entry, dict) else {}
 
@@ -159,15 +158,15 @@ class Aggregation:
         try:
             async with self._client.opened(
                 _config(spec), request.method, request.target, headers, body, REQUEST_TIMEOUT_S
-            ) as answer:
-                if answer.status == SWITCHING:
-                    return await join(request.stream(), answer)
-                response = ForwardedResponse(status=answer.status, reason=answer.reason)
-                for name, value in answer.headers.items():
+            ) as upstream:
+                if upstream.status == SWITCHING:
+                    return await join(request.stream(), upstream)
+                response = ForwardedResponse(status=upstream.status, reason=upstream.reason)
+                for name, value in upstream.headers.items():
                     if name.lower() not in HOP_BY_HOP and name.lower() not in ("content-length", "content-encoding"):
                         response.headers.add(name, value)
                 await response.prepare(request.stream())
-                async for chunk in answer.content.iter_chunked(CHUNK):
+                async for chunk in upstream.content.iter_chunked(CHUNK):
                     await response.write(chunk)
                 await response.write_eof()
                 return response
@@ -175,40 +174,44 @@ class Aggregation:
             raise unavailable(f"error trying to reach service: {error}", retry_after=0) from None
 
     async def read(self, group: str, versions: Sequence[str], path: str, caller: Caller) -> tuple[int, bytes] | None:
-        """GET /apis/GROUP/VERSION/PATH of the first version that another server has; None: none has any. Raises
-        OSError, TimeoutError.
+        """GET /apis/GROUP/VERSION/PATH for the first of `versions` that is served remotely. Return the status and body.
+
+        Return None if none of them is. Raises OSError, TimeoutError.
         """
         for version in versions:
             spec = self._remote.get((group, version))
             if spec is None:
                 continue
             headers = [("Accept", "application/json"), *identity_headers(caller)]
-            whole = f"/apis/{group}/{version}/{path}"
+            full_path = f"/apis/{group}/{version}/{path}"
             try:
-                async with self._client.opened(_config(spec), "GET", whole, headers, b"", LOOK_TIMEOUT_S) as answer:
-                    return answer.status, await body_of(answer, ANSWER_LIMIT)
+                async with self._client.opened(
+                    _config(spec), "GET", full_path, headers, b"", CHECK_TIMEOUT_S
+                ) as response:
+                    return response.status, await body_of(response, ANSWER_LIMIT)
             except (WebhookError, aiohttp.ClientError) as error:
                 raise OSError(f"error trying to reach service: {error}") from None
         return None
 
     async def reconcile(self, handlers: Handlers, caller: Caller, members: Callable[[], Iterable[str]]) -> None:
-        """The leader's loop, until cancelled: maintain the local APIServices, report which remote ones are available,
-        and publish whom remote servers may trust (`members`: their names).
+        """Maintain the local APIServices, all Available conditions and the authentication ConfigMap, until cancelled.
+
+        This runs on the leader. `members` returns the members' names.
         """
         while True:
             changed = self._context.registry.changed, self._changed
             try:
-                await self._keep_local(handlers, caller)
+                await self._reconcile_local(handlers, caller)
                 await self._publish_trusted_certificates(handlers, caller, sorted(members()))
                 await self._update_conditions(handlers, caller)
             except ApiError as error:
                 log.info("%s: retrying", error)
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_EVERY_S):
-                    await _any(changed)
+                    await _wait_for_any(changed)
 
     async def _publish_trusted_certificates(self, handlers: Handlers, caller: Caller, members: Sequence[str]) -> None:
-        """Publish, where remote servers' library looks for it, that only the members may assert a caller's identity."""
+        """Write the ConfigMap that tells remote servers to accept identity headers only from members."""
         authority = self._context.root_ca
         if not authority:
             return
@@ -225,30 +228,30 @@ class Aggregation:
                 "requestheader-extra-headers-prefix": '["X-Remote-Extra-"]',
             },
         }
-        known = self._context.find("ConfigMap", "kube-system", AUTHENTICATION_CONFIG_MAP)
-        if known is not None and known.get("data") == document["data"]:
+        existing = self._context.find("ConfigMap", "kube-system", AUTHENTICATION_CONFIG_MAP)
+        if existing is not None and existing.get("data") == document["data"]:
             return
         encoded = pb.Object(json=registry.text(document).encode())
-        if known is None:
+        if existing is None:
             await handlers.create(pb.CreateRequest(object=encoded), caller)
         else:
             await handlers.update(pb.UpdateRequest(object=encoded), caller)
 
-    async def _keep_local(self, handlers: Handlers, caller: Caller) -> None:
+    async def _reconcile_local(self, handlers: Handlers, caller: Caller) -> None:
         kinds = self._context.registry
         custom = {
-            (one.group, one.version)
-            for one in kinds.resources
-            if one.conversion is not None and one.openapi is not None
+            (resource.group, resource.version)
+            for resource in kinds.resources
+            if resource.conversion is not None and resource.openapi is not None
         }
-        wanted = {(one.group, one.version) for one in kinds.resources}
+        served = {(resource.group, resource.version) for resource in kinds.resources}
         stored = {
             document["metadata"]["name"]: document
             for document in (
                 registry.decode_stored(kv.value) for kv in (await self._context.store.range(API_SERVICES.prefix)).kvs
             )
         }
-        names = {f"{version}.{group}": (group, version) for group, version in wanted}
+        names = {f"{version}.{group}": (group, version) for group, version in served}
         for name, (group, version) in names.items():
             if name not in stored:
                 manager = "true" if (group, version) in custom else "onstart"
@@ -287,11 +290,11 @@ class Aggregation:
                 available = await self._available(document["spec"])
             else:
                 available = ("True", "Local", "Local APIServices are always available")
-            known = availability(document)
-            if (known.get("status"), known.get("reason"), known.get("message")) == available:
+            existing = availability(document)
+            if (existing.get("status"), existing.get("reason"), existing.get("message")) == available:
                 continue
             now = rfc3339(self._context.clock.now())
-            since = known.get("lastTransitionTime", now) if known.get("status") == available[0] else now
+            since = existing.get("lastTransitionTime", now) if existing.get("status") == available[0] else now
             status, reason, message = available
             condition = {
                 "type": "Available",
@@ -313,37 +316,37 @@ class Aggregation:
     async def _available(self, spec: Mapping[str, Any]) -> tuple[str, str, str]:
         service = spec["service"]
         if self._context.find("Service", service["namespace"], service["name"]) is None:
-            shown = f'service/{service["name"]} in "{service["namespace"]}" is not present'
-            return "False", "ServiceNotFound", shown
+            message = f'service/{service["name"]} in "{service["namespace"]}" is not present'
+            return "False", "ServiceNotFound", message
         path = f"/apis/{spec['group']}/{spec['version']}"
         try:
-            async with self._client.opened(_config(spec), "GET", path, [], b"", LOOK_TIMEOUT_S) as answer:
-                if answer.status in (200, 401, 403):
+            async with self._client.opened(_config(spec), "GET", path, [], b"", CHECK_TIMEOUT_S) as response:
+                if response.status in (200, 401, 403):
                     return "True", "Passed", "all checks passed"
-                why = f"bad status from {path}: {answer.status}"
+                message = f"bad status from {path}: {response.status}"
         except (WebhookError, aiohttp.ClientError, OSError, TimeoutError) as error:
-            why = f"failing or missing response from {path}: {error}"
-        return "False", "FailedDiscoveryCheck", why
+            message = f"failing or missing response from {path}: {error}"
+        return "False", "FailedDiscoveryCheck", message
 
 
-async def _any(events: Iterable[asyncio.Event]) -> None:
+async def _wait_for_any(events: Iterable[asyncio.Event]) -> None:
     """Wait until one of the events is set."""
-    waiting = [asyncio.ensure_future(event.wait()) for event in events]
+    waiters = [asyncio.ensure_future(event.wait()) for event in events]
     try:
-        await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for one in waiting:
-            one.cancel()
+        for waiter in waiters:
+            waiter.cancel()
 
 
-async def _document(answer: aiohttp.ClientResponse) -> Document:
-    """The JSON object in a server's response; an empty one if there is none. Raises OSError, ValueError."""
-    found = json.loads(await body_of(answer, ANSWER_LIMIT)) if answer.status == 200 else None
-    return found if isinstance(found, dict) else {}
+async def _document(response: aiohttp.ClientResponse) -> Document:
+    """Return the JSON object in a successful response, or {} otherwise. Raises OSError, ValueError."""
+    document = json.loads(await body_of(response, ANSWER_LIMIT)) if response.status == 200 else None
+    return document if isinstance(document, dict) else {}
 
 
 def identity_headers(caller: Caller) -> list[tuple[str, str]]:
-    """The headers that identify the caller to a remote server."""
+    """Return the headers that identify the caller to a remote server."""
     headers = [("X-Remote-User", caller.user)]
     headers += [("X-Remote-Group", group) for group in sorted(caller.groups)]
     headers += [

@@ -1,7 +1,7 @@
 """REST's side of the audit log: an HTTP request's attributes, its audit ID and its stages.
 
-Every response carries the request's ID in `Audit-Id`: the one that the client sent, or a new one. Without an auditor
-that is all.
+Every response carries the request's ID in `Audit-Id`: the one that the client sent, or a new one. The header is set
+even if auditing is off.
 """
 
 from __future__ import annotations
@@ -21,31 +21,29 @@ ID_LIMIT: Final = 64  # characters in an ID chosen by the client; longer ones ar
 
 
 class RequestAudit:
-    """The audit log as the router sees it."""
+    """Writes the router's requests to the audit log."""
 
     def __init__(self, auditor: Auditor | None, entropy: Entropy) -> None:
         self._auditor = auditor
-        self._begin = entropy.uid()[:-12]  # shared by all IDs that this member generates; the rest is a counter
-        self._given = 0
+        self._id_prefix = entropy.uid()[:-12]  # shared by all IDs that this member generates; the rest is a counter
+        self._id_count = 0
 
     def received(self, request: Request) -> None:
         """Give an incoming request its audit ID."""
-        brought = request.headers.get(AUDIT_ID, "")
-        request.audit_id = brought if 0 < len(brought) <= ID_LIMIT and brought.isascii() else self._fresh()
+        client_id = request.headers.get(AUDIT_ID, "")
+        request.audit_id = client_id if 0 < len(client_id) <= ID_LIMIT and client_id.isascii() else self._new_id()
 
-    def _fresh(self) -> str:
-        """A unique ID, formatted as a UUID."""
-        self._given += 1
-        return f"{self._begin}{self._given:012x}"
+    def _new_id(self) -> str:
+        """Return a unique ID, formatted as a UUID."""
+        self._id_count += 1
+        return f"{self._id_prefix}{self._id_count:012x}"
 
     def called(self, request: Request, caller: Caller) -> None:
         """Record the authenticated caller, before impersonation."""
         request.caller = caller
 
-    def begin(self, request: Request, caller: Caller, verb: str, found: RequestInfo | None = None) -> None:
-        """Start the entry once the caller and the verb are known. `found`: the parsed path, unless it is a non-resource
-        path.
-        """
+    def begin(self, request: Request, caller: Caller, verb: str, info: RequestInfo | None = None) -> None:
+        """Start the entry once the caller and the verb are known. `info` is None for a non-resource path."""
         if self._auditor is None:
             return
         request.audited = True
@@ -55,12 +53,12 @@ class RequestAudit:
             caller,
             verb,
             request.target,
-            found.group if found is not None else "",
-            found.version if found is not None else "",
-            found.plural if found is not None else "",
-            found.subresource if found is not None else "",
-            found.namespace if found is not None else "",
-            found.name if found is not None else "",
+            info.group if info is not None else "",
+            info.version if info is not None else "",
+            info.plural if info is not None else "",
+            info.subresource if info is not None else "",
+            info.namespace if info is not None else "",
+            info.name if info is not None else "",
             request.headers.get("User-Agent", ""),
             (str(peer[0]),) if peer else (),
         )
@@ -84,8 +82,8 @@ class RequestAudit:
             return
         if reason == "InternalError":
             entry.panic()
-        shown = response.body if isinstance(response, Response) else b""
-        entry.complete(response.status, shown, reason=reason, message=message)
+        body = response.body if isinstance(response, Response) else b""
+        entry.complete(response.status, body, reason=reason, message=message)
 
     def gone(self, request: Request) -> None:
         """Complete the entry of a request whose client disconnected before the response was complete."""

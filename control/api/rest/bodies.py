@@ -1,4 +1,4 @@
-"""Bodies of requests: JSON, or YAML and protobuf turned into JSON; of bounded size, and read within a bounded time.
+"""Reads request bodies within size and time limits, and converts YAML and protobuf to JSON.
 
 YAML becomes JSON node by node, so that keys that occur twice still occur twice in the JSON, where decoding finds them.
 """
@@ -38,7 +38,7 @@ PATCH_FORMATS: Final = {
 
 
 async def read(request: Request) -> bytes:
-    """The whole body. Raises ApiError 413, 408, 415."""
+    """Read the whole body. Raises ApiError 413, 408, 415."""
     if request.headers.get("Content-Encoding", "identity") != "identity":
         raise ApiError(
             "UnsupportedMediaType",
@@ -68,7 +68,7 @@ def _too_large(size: str) -> ApiError:
 
 
 async def read_object(request: Request) -> bytes:
-    """A body that holds an object, as JSON. Raises ApiError 400, 413, 415."""
+    """Read a body that holds an object, as JSON. Raises ApiError 400, 413, 415."""
     media = media_of(request)
     if media in ("", JSON_TYPE):
         body = await read(request)
@@ -85,10 +85,10 @@ async def read_object(request: Request) -> bytes:
 
 
 async def read_patch(request: Request, *, strict: bool = False) -> bytes:
-    """A patch, in whichever format; `strict`: YAML may not repeat a key. Raises ApiError 400, 413, 408, 415."""
+    """Read a patch in any format. If `strict`, YAML must not repeat a key. Raises ApiError 400, 413, 408, 415."""
     body = await read(request)
     if media_of(request) == APPLY_TYPE and not _is_json_object(body):
-        body = await _from_yaml(body, strict=strict)  # YAML by name, and JSON nearly always
+        body = await _from_yaml(body, strict=strict)  # the media type says YAML, but most clients send JSON
     audit.note_request(body)
     return body
 
@@ -113,30 +113,30 @@ async def _from_yaml(body: bytes, *, strict: bool = False) -> bytes:
 
 
 def media_of(request: Request) -> str:
-    """The body's media type without parameters; empty: none was given."""
+    """Return the body's media type without parameters, or "" if there is none."""
     content_type = request.headers.get("Content-Type", "")
     return content_type if content_type == JSON_TYPE else content_type.partition(";")[0].strip().lower()
 
 
 def patch_format(request: Request) -> pb.PatchRequest.Format.ValueType:
-    """The patch format of a PATCH request's body. Raises ApiError 415."""
+    """Return the patch format of a PATCH request's body. Raises ApiError 415."""
     media = media_of(request)
-    found = PATCH_FORMATS.get(media)
-    if found is None:
+    body_format = PATCH_FORMATS.get(media)
+    if body_format is None:
         raise _unsupported(media, *PATCH_FORMATS)
-    return found
+    return body_format
 
 
-def _unsupported(media: str, *known: str) -> ApiError:
+def _unsupported(media: str, *supported: str) -> ApiError:
     return ApiError(
         "UnsupportedMediaType",
         f"the body of the request was in an unknown format ({media or 'no Content-Type'}) - "
-        f"accepted media types include: {', '.join(known)}",
+        f"accepted media types include: {', '.join(supported)}",
     )
 
 
 def json_of_yaml(data: bytes, *, strict: bool = False) -> bytes:
-    """One YAML document as JSON, keys that occur twice included, or refused if `strict`. Raises ApiError 400, 413."""
+    """Convert a YAML document to JSON. Duplicate keys are kept, or refused if `strict`. Raises ApiError 400, 413."""
     try:
         loader = goyaml.Loader(data, YAML_NODES)
         try:
@@ -168,18 +168,18 @@ def _refuse_repeated(root: Any) -> None:
     """
     repeated: list[tuple[int, str]] = []
     seen: set[int] = set()  # with aliases, one node can be reached by many paths
-    waiting = [root]
-    while waiting:
-        node = waiting.pop()
+    stack = [root]
+    while stack:
+        node = stack.pop()
         if id(node) in seen or isinstance(node, yaml.ScalarNode):
             continue
         seen.add(id(node))
         if isinstance(node, yaml.SequenceNode):
-            waiting += node.value
+            stack += node.value
             continue
         keys: set[str] = set()
         for key, value in node.value:
-            waiting.append(value)
+            stack.append(value)
             name = goyaml.key(key)
             if name in keys and key.tag != goyaml.MERGE:
                 repeated.append((key.start_mark.line + 1, name))
@@ -189,57 +189,57 @@ def _refuse_repeated(root: Any) -> None:
         raise bad_request(f"error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:{lines}")
 
 
-def _write(node: Any, out: list[bytes], room: list[int], depth: int) -> None:
-    """Write a node as JSON; `room` bounds what aliases can multiply."""
+def _write(node: Any, out: list[bytes], budget: list[int], depth: int) -> None:
+    """Append a node's JSON to `out`. `budget[0]` is the number of bytes left, which limits the expansion of aliases."""
     if depth > YAML_DEPTH:
         raise bad_request(f"the body is nested too deeply: at most {YAML_DEPTH} levels are accepted")
     if isinstance(node, yaml.MappingNode):
         out.append(b"{")
-        for index, (key, value) in enumerate(_pairs(node, room, depth)):
+        for index, (key, value) in enumerate(_pairs(node, budget, depth)):
             out.append(b"," * bool(index) + _encode(goyaml.key(key)) + b":")
-            _take(room, len(out[-1]))
-            _write(value, out, room, depth + 1)
+            _spend(budget, len(out[-1]))
+            _write(value, out, budget, depth + 1)
         out.append(b"}")
     elif isinstance(node, yaml.SequenceNode):
         out.append(b"[")
         for index, value in enumerate(node.value):
             if index:
                 out.append(b",")
-            _write(value, out, room, depth + 1)
+            _write(value, out, budget, depth + 1)
         out.append(b"]")
     else:
         out.append(_encode(goyaml.scalar(node)))
-    _take(room, len(out[-1]) + 2)
+    _spend(budget, len(out[-1]) + 2)
 
 
-def _take(room: list[int], size: int) -> None:
-    room[0] -= size
-    if room[0] < 0:
+def _spend(budget: list[int], size: int) -> None:
+    budget[0] -= size
+    if budget[0] < 0:
         raise _too_large("more than that after expanding YAML aliases")
 
 
-def _pairs(node: Any, room: list[int], depth: int) -> list[tuple[Any, Any]]:
-    """Keys and values of a mapping. A merge key (<<) applies at its position: it overrides earlier keys, but not later ones."""
+def _pairs(node: Any, budget: list[int], depth: int) -> list[tuple[Any, Any]]:
+    """Return a mapping's pairs. A merge key (<<) applies at its position: it overrides earlier keys, but not later ones."""
     if depth > YAML_DEPTH:
         raise bad_request(f"the body is nested too deeply: at most {YAML_DEPTH} levels are accepted")
     pairs: list[tuple[Any, Any]] = node.value
     if all(key.tag != goyaml.MERGE for key, _ in pairs):
         return pairs
-    found: dict[str, list[tuple[Any, Any]]] = {}  # by key; several if the key is repeated
+    pairs_by_key: dict[str, list[tuple[Any, Any]]] = {}  # by key; several if the key is repeated
     merged: set[str] = set()
     for key, value in pairs:
         if key.tag != goyaml.MERGE:
             name = goyaml.key(key)
             if name in merged:
                 merged.remove(name)
-                del found[name]
-            found.setdefault(name, []).append((key, value))
+                del pairs_by_key[name]
+            pairs_by_key.setdefault(name, []).append((key, value))
             continue
-        for one in reversed(value.value if isinstance(value, yaml.SequenceNode) else (value,)):
-            if not isinstance(one, yaml.MappingNode):
+        for source in reversed(value.value if isinstance(value, yaml.SequenceNode) else (value,)):
+            if not isinstance(source, yaml.MappingNode):
                 raise bad_request("the value of a YAML merge key (<<) must be a mapping or a list of mappings")
-            _take(room, 2 * len(one.value))
-            of_one = {goyaml.key(pair[0]): [pair] for pair in _pairs(one, room, depth + 1)}
-            merged |= of_one.keys()
-            found |= of_one
-    return [pair for same in found.values() for pair in same]
+            _spend(budget, 2 * len(source.value))
+            source_pairs = {goyaml.key(pair[0]): [pair] for pair in _pairs(source, budget, depth + 1)}
+            merged |= source_pairs.keys()
+            pairs_by_key |= source_pairs
+    return [pair for duplicates in pairs_by_key.values() for pair in duplicates]

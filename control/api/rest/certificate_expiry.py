@@ -28,7 +28,7 @@ class CertificateExpiry:
 
     def __init__(self, registry: CollectorRegistry, clock: Clock) -> None:
         self._clock = clock
-        self._shown: dict[bytes, int] = {}  # certificate (DER) -> requests since the last scrape
+        self._requests: dict[bytes, int] = {}  # certificate (DER) -> requests since the last scrape
         self._counts = [0.0] * (len(BUCKETS) + 1)
         self._seconds = 0.0
         registry.register(self)
@@ -38,16 +38,18 @@ class CertificateExpiry:
         handled again.
         """
         if certificate is not None:
-            self._shown[certificate] = self._shown.get(certificate, 0) + times
+            self._requests[certificate] = self._requests.get(certificate, 0) + times
 
     def collect(self) -> Iterable[Metric]:
-        """For prometheus-client; from any thread."""
-        shown, self._shown = self._shown, {}
+        """Yield the histogram. prometheus-client may call this from any thread."""
+        new_requests, self._requests = self._requests, {}
         now = self._clock.now()
-        for certificate, requests in list(shown.items()):
-            left = (x509.load_der_x509_certificate(certificate).not_valid_after_utc - now).total_seconds()
-            self._counts[bisect_left(BUCKETS, left)] += requests
-            self._seconds += left * requests
+        for certificate, requests in list(new_requests.items()):
+            remaining_s = (x509.load_der_x509_certificate(certificate).not_valid_after_utc - now).total_seconds()
+            self._counts[bisect_left(BUCKETS, remaining_s)] += requests
+            self._seconds += remaining_s * requests
         name = "apiserver_client_certificate_expiration_seconds"
-        words = "Remaining lifetime of the client certificates used in requests"
-        yield HistogramMetricFamily(name, words, buckets=cumulative(BUCKETS, self._counts), sum_value=self._seconds)
+        description = "Remaining lifetime of the client certificates used in requests"
+        yield HistogramMetricFamily(
+            name, description, buckets=cumulative(BUCKETS, self._counts), sum_value=self._seconds
+        )

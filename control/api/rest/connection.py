@@ -1,10 +1,8 @@
-"""One client's connection, as long as its requests are ordinary: each is short, arrives at once, and gets one complete
-response.
+"""The fast path for ordinary HTTP requests, which are short, arrive at once and get one complete response.
 
 Nearly all requests are like that, and a parser (httptools) with this module costs little more than half of what aiohttp
 does. aiohttp handles the others: long or slow bodies, upgrades, malformed requests and everything long-running
-(watches, logs, proxies). The connection is then handed over for good, with the bytes of the request, which was not
-answered yet.
+(watches, logs, proxies). The connection is then handed over permanently, with the bytes of the unanswered request.
 
     data_received → parse → handle → write          ordinary
                   ↘ hand over → aiohttp             otherwise
@@ -32,22 +30,22 @@ log = logging.getLogger("control.api")
 
 HEADERS_LIMIT: Final = 256
 REQUEST_BUFFER_BYTES: Final = 64 << 10  # bytes of an ordinary request, and of requests that may wait for their turn
-SLOW_REQUEST_S: Final = 1.0  # for all pieces of an ordinary request to come
-INLINE_BODY_BYTES: Final = 16 << 10  # bytes: shorter bodies are copied behind their headers and leave in one piece
-ENCRYPTED: Final = 256 << 10  # bytes of a long body in one turn of the event loop
+SLOW_REQUEST_S: Final = 1.0  # the time in which all parts of an ordinary request must arrive
+INLINE_BODY_BYTES: Final = 16 << 10  # a body up to this size is sent in one write with its headers
+WRITE_CHUNK_BYTES: Final = 256 << 10  # a long body is encrypted and sent at this many bytes per event loop iteration
 METHODS: Final = frozenset((b"GET", b"POST", b"PUT", b"PATCH", b"DELETE"))
 BODILESS: Final = frozenset((204, 304))
 
-_LINES: Final = {status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n" for status in HTTPStatus}
+_STATUS_LINES: Final = {status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n" for status in HTTPStatus}
 
 Handle = Callable[[Request], Awaitable[web.StreamResponse | Response]]
 
 
 class ParsedRequest:
-    """What httptools has read of one request, by its callbacks.
+    """Collects the parts of one request from httptools' callbacks.
 
     Attributes:
-        ordinary: whether its head asks only for a plain response; None: not all of the head is there.
+        ordinary: whether the request can take the fast path. None until all headers have arrived.
         complete: how many requests have arrived in full: more than one where a client pipelines them.
     """
 
@@ -93,14 +91,14 @@ class ParsedRequest:
 
 
 class Connection(asyncio.Protocol):
-    """A connection that was accepted.
+    """An accepted connection.
 
     Args:
-        handle: answers a request; raises LongRunningError if it cannot be done here.
-        aiohttp: makes the protocol that takes over.
-        http2: makes the protocol for a client that has negotiated HTTP/2.
-        kept: the connections that are open; this one keeps itself in it.
-        idle_s: seconds without a request after which it is closed.
+        handle: answers a request, or raises LongRunningError if it needs aiohttp.
+        aiohttp: creates the protocol that takes over the connection.
+        http2: creates the protocol for a client that has negotiated HTTP/2.
+        connections: the set of open connections. This connection adds and removes itself.
+        idle_s: seconds without a request after which the connection is closed.
     """
 
     def __init__(
@@ -109,7 +107,7 @@ class Connection(asyncio.Protocol):
         handle: Handle,
         aiohttp: Callable[[], asyncio.Protocol],
         http2: Callable[[], asyncio.Protocol],
-        kept: set[Connection],
+        connections: set[Connection],
         idle_s: float,
     ) -> None:
         self._loop = loop
@@ -117,13 +115,13 @@ class Connection(asyncio.Protocol):
         self._handle = handle
         self._aiohttp = aiohttp
         self._http2 = http2
-        self._kept = kept
+        self._connections = connections
         self._idle_s = idle_s
         self._active_at = loop.time()
         self._timer: asyncio.TimerHandle | None = None
-        self._received = b""  # of the request that is coming or under way
-        self._slow: asyncio.TimerHandle | None = None  # set while it comes in pieces
-        self._waiting = b""  # what came while a request was under way
+        self._received = b""  # the raw bytes of the current request
+        self._slow_timer: asyncio.TimerHandle | None = None  # set while a request is incomplete
+        self._pipelined = b""  # bytes that arrived while a request was being handled
         self.under_way = False
         self._next_request: asyncio.Future[Request] = loop.create_future()
         self.serving: asyncio.Task[None] | None = None
@@ -133,7 +131,7 @@ class Connection(asyncio.Protocol):
         self.certificate: bytes | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The TLS handshake is done: the client has presented its certificate, once for all its requests."""
+        """Start serving after the TLS handshake. The client certificate applies to all requests of the connection."""
         tls = transport.get_extra_info("ssl_object")
         if tls is not None and tls.selected_alpn_protocol() == "h2":
             successor = self._http2()
@@ -143,19 +141,20 @@ class Connection(asyncio.Protocol):
         self.transport = transport
         self.certificate = peer_certificate(transport)
         self._timer = self._loop.call_later(self._idle_s, self._close_if_idle)
-        self.serving = self._loop.create_task(self._serve())  # one for all requests: tasks cost more than reading does
-        self._kept.add(self)
+        # One task serves all requests, because creating a task costs more than parsing a request.
+        self.serving = self._loop.create_task(self._serve())
+        self._connections.add(self)
 
     def connection_lost(self, _exc: Exception | None) -> None:
-        """The client has gone: nobody waits for the answer."""
-        self._leave()
+        """Cancel the current request, because the client has disconnected."""
+        self._detach()
 
     def pause_writing(self) -> None:
-        """The client reads a response more slowly than it is sent."""
+        """Pause the response, because the client reads it too slowly."""
         self._drained = self._loop.create_future()
 
     def resume_writing(self) -> None:
-        """It has caught up."""
+        """Resume the response, because the client has caught up."""
         if self._drained is not None and not self._drained.done():
             self._drained.set_result(None)
         self._drained = None
@@ -163,8 +162,8 @@ class Connection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Start handling a request, or buffer data that arrived while another one is being handled."""
         if self.under_way:
-            self._waiting += data
-            if len(self._waiting) > REQUEST_BUFFER_BYTES:
+            self._pipelined += data
+            if len(self._pipelined) > REQUEST_BUFFER_BYTES:
                 self.transport.pause_reading()
             return
         message = self._message
@@ -179,17 +178,17 @@ class Connection(asyncio.Protocol):
         if message.ordinary is False or message.begun > 1 or len(self._received) > REQUEST_BUFFER_BYTES:
             self._hand_over()
         elif not message.complete:
-            self._slow = self._slow or self._loop.call_later(SLOW_REQUEST_S, self._hand_over)
+            self._slow_timer = self._slow_timer or self._loop.call_later(SLOW_REQUEST_S, self._hand_over)
         else:
-            if self._slow is not None:
-                self._slow.cancel()
-                self._slow = None
+            if self._slow_timer is not None:
+                self._slow_timer.cancel()
+                self._slow_timer = None
             method, target = message.parser.get_method().decode(), message.target.decode("utf-8", "surrogateescape")
             self.under_way = True
             self._next_request.set_result(Request(method, target, message.headers, self, message.body))
 
     def finish(self) -> None:
-        """Close it, once the request under way is answered."""
+        """Close the connection after the current request has been answered."""
         self._finishing = True
         if not self.under_way:
             self._close()
@@ -206,7 +205,7 @@ class Connection(asyncio.Protocol):
             try:
                 await self._answer(request)
             except LongRunningError:
-                self._received += self._waiting
+                self._received += self._pipelined
                 self._hand_over()
                 return
             except ConnectionError:
@@ -226,25 +225,25 @@ class Connection(asyncio.Protocol):
             if self._finishing:
                 self._close()
                 return
-            if self._waiting:
-                data, self._waiting = self._waiting, b""
+            if self._pipelined:
+                data, self._pipelined = self._pipelined, b""
                 self.transport.resume_reading()
                 self.data_received(data)
 
     async def _answer(self, request: Request) -> None:
-        answer = await self._handle(request)
-        assert isinstance(answer, Response)  # all others need the request's stream
-        if answer.packs:
-            await answer.pack()
-        head, body = _head(answer, int(self._loop.time())), answer.body
+        response = await self._handle(request)
+        assert isinstance(response, Response)  # all others need the request's stream
+        if response.packs:
+            await response.pack()
+        head, body = _head(response, int(self._loop.time())), response.body
         if len(body) <= INLINE_BODY_BYTES:
             self.transport.write(head + body)
         else:
-            whole = memoryview(body)
-            self.transport.writelines((head, whole[:ENCRYPTED]))
-            for start in range(ENCRYPTED, len(body), ENCRYPTED):
+            view = memoryview(body)
+            self.transport.writelines((head, view[:WRITE_CHUNK_BYTES]))
+            for start in range(WRITE_CHUNK_BYTES, len(body), WRITE_CHUNK_BYTES):
                 await (self._drained or asyncio.sleep(0))
-                self.transport.write(whole[start : start + ENCRYPTED])
+                self.transport.write(view[start : start + WRITE_CHUNK_BYTES])
         if self._drained is not None:
             await self._drained
 
@@ -253,19 +252,19 @@ class Connection(asyncio.Protocol):
         transport, successor = self.transport, self._aiohttp()
         if transport is None:
             return
-        self._leave()
+        self._detach()
         transport.resume_reading()  # first: aiohttp may pause it again
         transport.set_protocol(successor)
         successor.connection_made(transport)
         successor.data_received(self._received)
 
-    def _leave(self) -> None:
+    def _detach(self) -> None:
         """Give up ownership of the connection."""
         self.transport = None
-        for running in (self._timer, self._slow, self.serving):
+        for running in (self._timer, self._slow_timer, self.serving):
             if running is not None:
                 running.cancel()
-        self._kept.discard(self)
+        self._connections.discard(self)
 
     def _close_if_idle(self) -> None:
         """Close the connection if it has been idle for too long."""
@@ -278,16 +277,18 @@ class Connection(asyncio.Protocol):
 
 @lru_cache(maxsize=1)
 def _date(_second: int) -> str:
-    """The present time for a header, made once a second."""
+    """Return the current time for the Date header. The argument makes the cache expire every second."""
     return formatdate(usegmt=True)
 
 
-def _head(answer: Response, second: int) -> bytes:
-    """What goes before the body; `second`: of the loop's clock."""
-    body, headers = answer.body, answer.headers
+def _head(response: Response, second: int) -> bytes:
+    """Return the status line and headers. `second` is the event loop's time."""
+    body, headers = response.body, response.headers
     lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
     if lines.count("\n") != len(headers) or lines.count("\r") != len(headers):
         raise ValueError(f"a response header contains a line break: {lines!r}")
-    line = _LINES.get(answer.status) or f"HTTP/1.1 {answer.status} \r\n"  # webhooks refuse with codes of their own
-    length = "" if answer.status in BODILESS else f"Content-Length: {len(body)}\r\n"
+    line = (
+        _STATUS_LINES.get(response.status) or f"HTTP/1.1 {response.status} \r\n"
+    )  # webhooks refuse with codes of their own
+    length = "" if response.status in BODILESS else f"Content-Length: {len(body)}\r\n"
     return f"{line}{lines}{length}Date: {_date(second)}\r\n\r\n".encode()

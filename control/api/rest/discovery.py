@@ -1,6 +1,6 @@
-"""Discovery: which groups, versions and kinds there are; the old way, one document each, and aggregated (KEP 3352).
+"""API discovery: the served groups, versions and kinds, in the legacy and the aggregated format (KEP 3352).
 
-Made from the registry, and made again when kinds came or went.
+The documents are built from the registry, and rebuilt when kinds are added or removed.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ AGGREGATED_GROUP: Final = "apidiscovery.k8s.io"
 AGGREGATED_VERSIONS: Final = ("v2", "v2beta1")
 Document = dict[str, Any]
 
-# What a subresource's body is, where it is not its parent's kind: (group, version, kind).
+# The (group, version, kind) of the subresources whose body is not of their parent's kind.
 SUBRESOURCE_KINDS: Final = {
     "scale": ("autoscaling", "v1", "Scale"),
     "eviction": ("policy", "v1", "Eviction"),
@@ -67,27 +67,27 @@ GROUP_ORDER: Final = (
 
 
 def aggregated_version(accept: str) -> str | None:
-    """The version of aggregated discovery that a client prefers, None for the old representation. Raises ApiError 406."""
+    """Return the aggregated discovery version that a client prefers, or None for the legacy format. Raises ApiError 406."""
     for media_range in media_ranges(accept):
         if media_range.media not in (JSON_TYPE, YAML_TYPE, PROTOBUF_TYPE, *ANYTHING):
             continue
-        given = media_range.parameters
-        if "as" not in given:
+        parameters = media_range.parameters
+        if "as" not in parameters:
             return None
         if (
-            given["as"] == "APIGroupDiscoveryList"
-            and given.get("g") == AGGREGATED_GROUP
-            and given.get("v") in AGGREGATED_VERSIONS
+            parameters["as"] == "APIGroupDiscoveryList"
+            and parameters.get("g") == AGGREGATED_GROUP
+            and parameters.get("v") in AGGREGATED_VERSIONS
             and media_range.media not in (YAML_TYPE, PROTOBUF_TYPE)
         ):
-            return given["v"]
+            return parameters["v"]
     if not accept.strip():
         return None
     raise not_acceptable()
 
 
 class Remote(Protocol):
-    """What other servers serve (`control.api.rest.aggregation`)."""
+    """The kinds of aggregated APIs (`control.api.rest.aggregation`)."""
 
     kinds: dict[tuple[str, str], list[Document]]
     generation: int
@@ -97,11 +97,11 @@ ResourcesByVersion = Mapping[tuple[str, str], list[Document]]  # APIResources by
 
 
 class Discovery:
-    """The documents.
+    """Builds and caches the discovery documents.
 
     Args:
-        remote: what other servers serve.
-        described: what is served here without being kinds of the registry.
+        remote: the kinds of aggregated APIs.
+        described: returns the resources that this member serves outside the registry.
     """
 
     def __init__(
@@ -110,24 +110,24 @@ class Discovery:
         self._registry = registry
         self._remote = remote
         self._described = described
-        self._made_for: object = None
-        self._made: dict[str, bytes | None] = {}
+        self._cache_generation: object = None
+        self._cache: dict[str, bytes | None] = {}
 
     def document(self, path: str, aggregated: str | None, server: str) -> bytes | None:
-        """The document at /api, /apis or below; None: there is none. `server`: this member's address, for /api."""
-        made_for = self._registry.generation, self._remote.generation if self._remote is not None else 0
-        if self._made_for != made_for:
-            self._made_for, self._made = made_for, {}
+        """Return the document for /api, /apis or a path below them, or None. `server` is this member's address."""
+        generation = self._registry.generation, self._remote.generation if self._remote is not None else 0
+        if self._cache_generation != generation:
+            self._cache_generation, self._cache = generation, {}
         path = path.rstrip("/")
         key = f"{path} {aggregated or ''} {server if path == '/api' else ''}"
-        if key not in self._made:
-            if len(self._made) > 1000:
-                self._made.clear()  # unknown paths must not fill the memory
-            made = self._make(path, aggregated, server)
-            self._made[key] = msgspec.json.encode(made) if made is not None else None
-        return self._made[key]
+        if key not in self._cache:
+            if len(self._cache) > 1000:
+                self._cache.clear()  # unknown paths must not fill the memory
+            document = self._build(path, aggregated, server)
+            self._cache[key] = msgspec.json.encode(document) if document is not None else None
+        return self._cache[key]
 
-    def _make(self, path: str, aggregated: str | None, server: str) -> Document | None:
+    def _build(self, path: str, aggregated: str | None, server: str) -> Document | None:
         match path.split("/")[1:]:
             case ["api"]:
                 return self._aggregated(aggregated, core=True) if aggregated else _core_versions(server)
@@ -144,23 +144,23 @@ class Discovery:
         return None
 
     def groups(self) -> dict[str, dict[str, list[Resource]]]:
-        """Group → version → kinds, in the order of preference."""
-        found: dict[str, dict[str, list[Resource]]] = {}
+        """Return the registry's kinds by group and version, in order of preference."""
+        by_group: dict[str, dict[str, list[Resource]]] = {}
         for resource in self._registry.resources:
-            found.setdefault(resource.group, {}).setdefault(resource.version, []).append(resource)
-        place = {group: index for index, group in enumerate(GROUP_ORDER)}
+            by_group.setdefault(resource.group, {}).setdefault(resource.version, []).append(resource)
+        rank = {group: index for index, group in enumerate(GROUP_ORDER)}
         return {
-            group: dict(sorted(found[group].items(), key=lambda item: version_order(item[0])))
-            for group in sorted(found, key=lambda group: (place.get(group, len(place)), group))
+            group: dict(sorted(by_group[group].items(), key=lambda item: version_order(item[0])))
+            for group in sorted(by_group, key=lambda group: (rank.get(group, len(rank)), group))
         }
 
-    def paths(self, *more: str) -> list[str]:
-        """All available paths, as the root path lists them."""
-        found = {"/api", "/apis", *PATHS, *more}
+    def paths(self, *extra_paths: str) -> list[str]:
+        """Return all available paths, as the root path lists them."""
+        paths = {"/api", "/apis", *PATHS, *extra_paths}
         for group, versions in self.groups().items():
             root = f"/apis/{group}" if group else "/api"
-            found.update((root, *(f"{root}/{version}" for version in versions)))
-        return sorted(found)
+            paths.update((root, *(f"{root}/{version}" for version in versions)))
+        return sorted(paths)
 
     def _groups(self) -> Document:
         return {
@@ -168,7 +168,7 @@ class Discovery:
             "apiVersion": "v1",
             "groups": [
                 *(_group(group, versions) for group, versions in self.groups().items() if group),
-                *(_group(group, versions) for group, versions in self._others().items()),
+                *(_group(group, versions) for group, versions in self._unregistered_groups().items()),
             ],
         }
 
@@ -198,7 +198,9 @@ class Discovery:
                     "versions": [
                         {
                             "version": name,
-                            "resources": [_modern(kind) for kind in sorted(kinds, key=lambda kind: kind.plural)],
+                            "resources": [
+                                _aggregated_resource(kind) for kind in sorted(kinds, key=lambda kind: kind.plural)
+                            ],
                             "freshness": "Current",
                         }
                         for name, kinds in versions.items()
@@ -207,31 +209,33 @@ class Discovery:
                 for group, versions in self.groups().items()
                 if (not group) is core
             ]
-            + ([] if core else [_described_group(group, versions) for group, versions in self._others().items()]),
+            + (
+                []
+                if core
+                else [_described_group(group, versions) for group, versions in self._unregistered_groups().items()]
+            ),
         }
 
-    def _others(self) -> dict[str, dict[str, list[Document]]]:
-        """Group → version → APIResources of what is not in the registry. Groups that the registry has are shown as the
-        registry has them.
-        """
-        found: dict[str, dict[str, list[Document]]] = {}
+    def _unregistered_groups(self) -> dict[str, dict[str, list[Document]]]:
+        """Return the APIResources of the groups that are not in the registry, by group and version."""
+        by_group: dict[str, dict[str, list[Document]]] = {}
         served = self.groups()
         others = {**self._described(), **(self._remote.kinds if self._remote is not None else {})}
         for (group, version), kinds in sorted(others.items()):
             if group not in served:
-                found.setdefault(group, {})[version] = kinds
+                by_group.setdefault(group, {})[version] = kinds
         return {
-            group: dict(sorted(versions.items(), key=lambda one: version_order(one[0])))
-            for group, versions in found.items()
+            group: dict(sorted(versions.items(), key=lambda item: version_order(item[0])))
+            for group, versions in by_group.items()
         }
 
 
 def version_order(version: str) -> tuple[int, int, int, str]:
-    """Sorts versions as Kubernetes prefers them: v2, v1, v1beta2, v1beta1, v1alpha1, others."""
+    """Return a sort key for Kubernetes' version priority: v2, v1, v1beta2, v1beta1, v1alpha1, others."""
     text = version.removeprefix("v")
-    for rank, word in ((1, "beta"), (2, "alpha")):
-        major, found, minor = text.partition(word)
-        if found and major.isdecimal():
+    for rank, stage in ((1, "beta"), (2, "alpha")):
+        major, separator, minor = text.partition(stage)
+        if separator and major.isdecimal():
             return rank, -int(major), -int(minor or 0) if minor.isdecimal() or not minor else 0, ""
     return (0, -int(text), 0, "") if text.isdecimal() and version.startswith("v") else (3, 0, 0, version)
 
@@ -284,7 +288,7 @@ def _legacy_subresource(resource: Resource, name: str) -> Document:
     return entry
 
 
-def _modern(resource: Resource) -> Document:
+def _aggregated_resource(resource: Resource) -> Document:
     entry: Document = {
         "resource": resource.plural,
         "responseKind": {"group": resource.group, "version": resource.version, "kind": resource.kind},
@@ -297,11 +301,11 @@ def _modern(resource: Resource) -> Document:
     if resource.categories:
         entry["categories"] = list(resource.categories)
     if resource.subresources:
-        entry["subresources"] = [_modern_subresource(resource, name) for name in sorted(resource.subresources)]
+        entry["subresources"] = [_aggregated_subresource(resource, name) for name in sorted(resource.subresources)]
     return entry
 
 
-def _modern_subresource(resource: Resource, name: str) -> Document:
+def _aggregated_subresource(resource: Resource, name: str) -> Document:
     group, version, kind = SUBRESOURCE_KINDS.get(name, (resource.group, resource.version, resource.kind))
     return {
         "subresource": name,
@@ -311,14 +315,14 @@ def _modern_subresource(resource: Resource, name: str) -> Document:
 
 
 def storage_hash(resource: Resource) -> str:
-    """Lets clients detect that the stored version of a kind changes: a digest of its group, version and kind."""
+    """Hash a kind's stored group, version and kind, so that clients can detect a change of the storage version."""
     stored = resource.hub or resource
     digest = hashlib.sha256(f"{stored.group}/{stored.version}/{stored.kind}".encode()).digest()
     return base64.b64encode(digest[:8]).decode()
 
 
 def _described_group(group: str, versions: dict[str, list[Document]]) -> Document:
-    """A group in the aggregated representation, from APIResources."""
+    """Return a group in the aggregated representation, from APIResources."""
     return {
         "metadata": {"name": group, "creationTimestamp": None},
         "versions": [
@@ -329,31 +333,31 @@ def _described_group(group: str, versions: dict[str, list[Document]]) -> Documen
 
 
 def _described_resources(group: str, version: str, kinds: list[Document]) -> list[Document]:
-    """Resources with their subresources. A resource that is listed only for its subresources, such as metrics, has no
-    kind and no verbs.
+    """Nest subresources under their resources. A resource that is listed only for its subresources, such as metrics,
+    has no kind and no verbs.
     """
-    found: dict[str, Document] = {}
+    resources: dict[str, Document] = {}
     for kind in sorted(kinds, key=lambda kind: "/" in kind["name"]):
         name, _, subresource = kind["name"].partition("/")
-        meant = {
+        response_kind = {
             "group": kind.get("group") or group,
             "version": kind.get("version") or version,
             "kind": kind.get("kind", ""),
         }
         scope = "Namespaced" if kind.get("namespaced") else "Cluster"
         if not subresource:
-            found[name] = {
+            resources[name] = {
                 "resource": name,
-                "responseKind": meant,
+                "responseKind": response_kind,
                 "scope": scope,
                 "singularResource": kind.get("singularName", ""),
                 "verbs": kind.get("verbs") or [],
                 **{key: kind[key] for key in ("shortNames", "categories") if kind.get(key)},
             }
             continue
-        nothing = {"group": "", "version": "", "kind": ""}
-        stub = {"resource": name, "responseKind": nothing, "scope": scope, "singularResource": "", "verbs": []}
-        parent = found.setdefault(name, stub)
-        entry = {"subresource": subresource, "responseKind": meant, "verbs": kind.get("verbs") or []}
+        no_kind = {"group": "", "version": "", "kind": ""}
+        stub = {"resource": name, "responseKind": no_kind, "scope": scope, "singularResource": "", "verbs": []}
+        parent = resources.setdefault(name, stub)
+        entry = {"subresource": subresource, "responseKind": response_kind, "verbs": kind.get("verbs") or []}
         parent.setdefault("subresources", []).append(entry)
-    return list(found.values())
+    return list(resources.values())

@@ -19,7 +19,7 @@ Writer = Callable[[Any], bytes]
 
 
 def encode(document: Document) -> bytes:
-    """A whole document."""
+    """Encode an OpenAPI v2 document."""
     info = _message(document["info"], _INFO)
     paths = b"".join(
         block(2, block(1, _text(path)) + block(2, _path_item(item))) for path, item in document["paths"].items()
@@ -35,28 +35,28 @@ def _text(value: str) -> bytes:
 
 
 def _yaml(value: Any) -> bytes:
-    """An Any: JSON is YAML too."""
+    """Encode a free value as gnostic's Any, which holds YAML. JSON is valid YAML."""
     return block(2, msgspec.json.encode(value) + b"\n")
 
 
 def _message(value: Document, table: Mapping[str, tuple[int, Writer]], extensions: int = 0) -> bytes:
-    """The members that the table knows, in its order, and the extensions (x-…) under their number."""
+    """Encode the fields listed in `table`, in its order. `extensions` is the field number for `x-…` keys."""
     out = []
     for name, (number, writer) in table.items():
-        found = value.get(name)
-        if found is None:
+        field_value = value.get(name)
+        if field_value is None:
             continue
-        if isinstance(found, bool):
-            if found:
+        if isinstance(field_value, bool):
+            if field_value:
                 out.append(integer(number, 1))
-        elif isinstance(found, list):
-            out += [block(number, writer(one)) for one in found]
+        elif isinstance(field_value, list):
+            out += [block(number, writer(item)) for item in field_value]
         else:
-            out.append(block(number, writer(found)))
+            out.append(block(number, writer(field_value)))
     if extensions:
         out += [
-            block(extensions, block(1, _text(name)) + block(2, _yaml(found)))
-            for name, found in value.items()
+            block(extensions, block(1, _text(name)) + block(2, _yaml(field_value)))
+            for name, field_value in value.items()
             if name.startswith("x-")
         ]
     return b"".join(out)
@@ -75,7 +75,7 @@ def _items(value: Document) -> bytes:
 
 
 def _properties(value: Document) -> bytes:
-    return b"".join(block(1, block(1, _text(name)) + block(2, _schema(one))) for name, one in value.items())
+    return b"".join(block(1, block(1, _text(name)) + block(2, _schema(schema))) for name, schema in value.items())
 
 
 def _path_item(value: Document) -> bytes:
@@ -87,7 +87,7 @@ def _operation(value: Document) -> bytes:
 
 
 def _parameters_item(value: Document) -> bytes:
-    """ParametersItem → Parameter → the kind of parameter that it is."""
+    """Encode a parameter, wrapped in ParametersItem, Parameter and the message for its location."""
     match value["in"]:
         case "body":
             return block(1, block(1, _message(value, _BODY_PARAMETER, 6)))

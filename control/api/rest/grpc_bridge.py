@@ -78,9 +78,9 @@ class GrpcBridge:
             reservation.close()
             for task in copying:
                 task.cancel()
-            for each in writers:
+            for open_writer in writers:
                 with suppress(AttributeError):  # raised by asyncio when a TLS transport is closed twice
-                    each.transport.abort()
+                    open_writer.transport.abort()
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, trusted: Callable[[], bool]) -> None:

@@ -26,27 +26,27 @@ class Checks:
 
 
 async def answer(path: str, query: str, checks: Checks) -> Response:
-    """The response for a health path. Raises ApiError 404 for an unknown check."""
-    name, _, single = path.strip("/").partition("/")
-    known = checks.ready if name == "readyz" else checks.live
-    if single:
-        if single not in known:
+    """Return the response for a health path. Raises ApiError 404 for an unknown check."""
+    name, _, single_check = path.strip("/").partition("/")
+    available = checks.ready if name == "readyz" else checks.live
+    if single_check:
+        if single_check not in available:
             raise unknown_path()
-        why = await known[single]()
-        return _text("ok" if why is None else f"internal server error: {why}\n", why is None)
+        problem = await available[single_check]()
+        return _text("ok" if problem is None else f"internal server error: {problem}\n", problem is None)
     parameters = parse_qsl(query, keep_blank_values=True)
     excluded = {check for key, value in parameters if key == "exclude" for check in value.split(",") if check}
     lines, healthy = [], True
-    for check, ask in known.items():
+    for check, run_check in available.items():
         if check in excluded:
             lines.append(f"[+]{check} excluded: ok")
             continue
-        why = await ask()
-        lines.append(f"[+]{check} ok" if why is None else f"[-]{check} failed: {why}")
-        healthy = healthy and why is None
-    if strange := sorted(excluded - known.keys()):
+        problem = await run_check()
+        lines.append(f"[+]{check} ok" if problem is None else f"[-]{check} failed: {problem}")
+        healthy = healthy and problem is None
+    if unknown := sorted(excluded - available.keys()):
         lines.append(
-            f"warn: some health checks cannot be excluded: no matches for {','.join(map(json.dumps, strange))}"
+            f"warn: some health checks cannot be excluded: no matches for {','.join(map(json.dumps, unknown))}"
         )
     lines.append(f"{name} check {'passed' if healthy else 'failed'}")
     verbose = not healthy or any(key == "verbose" for key, _ in parameters)

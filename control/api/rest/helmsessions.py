@@ -44,7 +44,7 @@ def is_helm(user_agent: str) -> bool:
 
 
 def is_record(document: bytes) -> bool:
-    """Whether a JSON document is the stored revision of a release."""
+    """Return whether a JSON document is the stored revision of a release."""
     try:
         return bool(helmreleases.release_of(_document.decode(document).metadata.name))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
@@ -58,13 +58,13 @@ class HelmSessions:
         self._open: OrderedDict[tuple[str, str, str], _Operation] = OrderedDict()
 
     def joined(self, user: str, namespace: str, options: pb.WriteOptions, now: float) -> pb.WriteOptions:
-        """A write's options, with the first write of its operation as the cause."""
-        own = [
-            (where, operation.revision)
-            for (who, where, _), operation in self._open.items()
-            if who == user and now - operation.began < MAX_OPERATION_S
+        """Return a write's options, with the first write of its operation as the cause."""
+        operations = [
+            (release_namespace, operation.revision)
+            for (owner, release_namespace, _), operation in self._open.items()
+            if owner == user and now - operation.began < MAX_OPERATION_S
         ]
-        candidates = [entry for entry in own if entry[0] == namespace] or own
+        candidates = [entry for entry in operations if entry[0] == namespace] or operations
         if len(candidates) != 1:
             return options
         joined = pb.WriteOptions()
@@ -79,10 +79,10 @@ class HelmSessions:
         metadata = _document.decode(response.object.json).metadata
         key = (user, metadata.namespace, helmreleases.release_of(metadata.name))
         pending = response.outcome != pb.WriteResponse.DELETED and helmreleases.is_pending(metadata.labels or {})
-        began_it = key in self._open and self._open[key].record == metadata.name
-        if began_it and not pending:
+        is_open = key in self._open and self._open[key].record == metadata.name
+        if is_open and not pending:
             del self._open[key]
-        elif pending and not began_it:
+        elif pending and not is_open:
             if len(self._open) >= SESSION_CACHE_SIZE:
                 self._open.popitem(last=False)
             self._open[key] = _Operation(metadata.name, response.object.revision or int(metadata.resource_version), now)

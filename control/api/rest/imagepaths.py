@@ -54,8 +54,8 @@ def repository_path(path: str) -> RepositoryPath | None:
     match = _PATH.fullmatch(path)
     if match is None:
         return None
-    given = reference.parse(match["name"])
-    namespace, name = _namespaces.namespace_of(given), _namespaces.unqualified(given)
+    parsed = reference.parse(match["name"])
+    namespace, name = _namespaces.namespace_of(parsed), _namespaces.unqualified(parsed)
     stored = _namespaces.qualified(name, namespace)
     return RepositoryPath(stored.repository, namespace, name.repository, match["part"] or "tags", match["target"] or "")
 
@@ -70,9 +70,9 @@ def required_access(method: str, path: str, listed_namespace: str) -> Access:
     verb = "get" if method == "HEAD" else method.lower()
     if path == LIST_PATH and listed_namespace:
         return in_namespace("list", listed_namespace)
-    place = repository_path(path)
-    if place is None or not place.namespace:
+    location = repository_path(path)
+    if location is None or not location.namespace:
         return Access(verb, path=path)
-    if place.part == "blobs/uploads" or verb not in ("get", "delete"):
+    if location.part == "blobs/uploads" or verb not in ("get", "delete"):
         verb = "create"
-    return in_namespace(verb, place.namespace)
+    return in_namespace(verb, location.namespace)

@@ -3,9 +3,10 @@
     docker push MEMBER:6443/web:v1          `docker login` first: any user, a token as the password
     steer image load, nodes' pulls          with their certificates
 
-`imagepaths.py` says who may do what. Writes are forwarded to the leader, which alone stores names; any member answers reads.
-The names of repositories are those that pods use: `web` is docker.io/library/web. A namespace's images have qualified names
-(`steersman.images._namespaces`), and reading such a name falls back to the cluster-wide image, as a pod would.
+`imagepaths.py` defines the permissions. Writes are forwarded to the leader, which alone stores names; any member
+answers reads. The names of repositories are those that pods use: `web` is docker.io/library/web. A namespace's images
+have qualified names (`steersman.images._namespaces`), and reading such a name falls back to the cluster-wide image, as
+a pod would.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from steersman.errors import ApiError, bad_request
 from steersman.images import reference
 
 ACTOR: Final = "Steersman-User"  # the caller on whose behalf a member forwards a request to the leader
-PASSED_ON: Final = ("Content-Type", "Content-Length", "Content-Range", "Accept")
+FORWARDED_HEADERS: Final = ("Content-Type", "Content-Length", "Content-Range", "Accept")
 VERSION: Final = {"Docker-Distribution-Api-Version": "registry/2.0"}
 CHALLENGE: Final = 'Basic realm="Steersman registry: use any username, and a token as the password"'
 NAMESPACE_HINT: Final = (
@@ -61,7 +62,7 @@ class RegistryError(Exception):
 
 
 def _refusal(error: RegistryError) -> web.Response:
-    """An error as clients of registries read it."""
+    """Format an error as the distribution protocol requires."""
     headers = dict(VERSION)
     if error.status == 401:
         headers["WWW-Authenticate"] = CHALLENGE
@@ -70,7 +71,7 @@ def _refusal(error: RegistryError) -> web.Response:
 
 
 def with_token(headers: Mapping[str, str]) -> Mapping[str, str]:
-    """The headers with the password of `docker login` turned into a bearer token. Raises ApiError."""
+    """Return the headers with the password of `docker login` turned into a bearer token. Raises ApiError."""
     scheme, _, encoded = headers.get("Authorization", "").partition(" ")
     if scheme.lower() != "basic":
         return headers
@@ -78,19 +79,19 @@ def with_token(headers: Mapping[str, str]) -> Mapping[str, str]:
         token = base64.b64decode(encoded, validate=True).decode().partition(":")[2]
     except (binascii.Error, ValueError):
         raise unauthorized() from None
-    found = CIMultiDict(headers)
-    found["Authorization"] = f"Bearer {token}"
-    return found
+    updated = CIMultiDict(headers)
+    updated["Authorization"] = f"Bearer {token}"
+    return updated
 
 
 def refused(error: ApiError) -> web.Response:
-    """The refusal of a caller."""
+    """Convert an authentication or authorization error to a registry response."""
     code = {400: "NAME_INVALID", 401: "UNAUTHORIZED"}.get(error.code, "DENIED")
     return _refusal(RegistryError(error.code, code, error.message))
 
 
 class ImageRoutes:
-    """Answers what the router has let in."""
+    """Serves the registry requests that the router has authenticated."""
 
     def __init__(self, context: ApiContext, registry: ImageRegistry) -> None:
         self._context = context
@@ -132,57 +133,57 @@ class ImageRoutes:
         if path.startswith((CONTENTS_PATH, COPIES_PATH)):
             return await self._for_member(request, path, caller)
         if path == LIST_PATH:
-            images = await self._listed(caller, request.query.get("namespace", ""))
+            images = await self._visible_images(caller, request.query.get("namespace", ""))
             missing = await self._registry.missing(images)
             return _json([msgspec.to_builtins(image) | {"missing": image.digest in missing} for image in images])
         if path == CATALOG_PATH:
-            return _json({"repositories": sorted({image.name for image in await self._listed(caller, "")})})
-        place = imagepaths.repository_path(path)
-        if place is None:
+            return _json({"repositories": sorted({image.name for image in await self._visible_images(caller, "")})})
+        location = imagepaths.repository_path(path)
+        if location is None:
             raise RegistryError(404, "NAME_UNKNOWN", f"{path} is not a registry API path")
         is_read = request.method in ("GET", "HEAD")
         if not is_read and not self._context.leadership.is_self:
-            return await self._by_leader(request, caller)
-        if not is_digest(place.target):  # reading by digest works without a quorum
+            return await self._forward_to_leader(request, caller)
+        if not is_digest(location.target):  # reading by digest works without a quorum
             await self._context.barrier.wait()
-        scope = self._registry.scope(place.namespace)
-        if place.namespace and not scope.uid and not is_read:
-            raise RegistryError(404, "NAME_UNKNOWN", f'namespaces "{place.namespace}" not found')
-        return await self._in_repository(request, place, scope, caller)
+        scope = self._registry.scope(location.namespace)
+        if location.namespace and not scope.uid and not is_read:
+            raise RegistryError(404, "NAME_UNKNOWN", f'namespaces "{location.namespace}" not found')
+        return await self._in_repository(request, location, scope, caller)
 
     async def _in_repository(
-        self, request: web.Request, place: RepositoryPath, scope: Scope, caller: Caller
+        self, request: web.Request, location: RepositoryPath, scope: Scope, caller: Caller
     ) -> web.StreamResponse:
         actor = (request.headers.get(ACTOR, "") if caller.is_member else "") or caller.user
-        match place.part, request.method:
+        match location.part, request.method:
             case "tags", "GET":
-                tags = [image.tag for image in self._registry.images(place.name)]
+                tags = [image.tag for image in self._registry.images(location.name)]
                 if not tags:
-                    raise RegistryError(404, "NAME_UNKNOWN", f"image {place.name} not found")
-                return _json({"name": place.name, "tags": tags})
+                    raise RegistryError(404, "NAME_UNKNOWN", f"image {location.name} not found")
+                return _json({"name": location.name, "tags": tags})
             case "referrers", "GET":
                 return _json(
                     {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": []}
                 )
             case "manifests", "GET" | "HEAD":
                 # A node asks for both names itself, because it must know whose image it gets.
-                return await self._manifest(place, scope, fall_back=not caller.node)
+                return await self._manifest(location, scope, fall_back=not caller.node)
             case "manifests", "PUT":
-                return await self._put_manifest(request, scope, place.name, place.target, actor)
+                return await self._put_manifest(request, scope, location.name, location.target, actor)
             case "manifests", "DELETE":
-                return await self._remove(place, actor)
+                return await self._remove(location, actor)
             case "blobs", "GET" | "HEAD":
-                if not await self._is_readable(place, scope):
-                    raise RegistryError(404, "BLOB_UNKNOWN", f"blob {place.target} was not found on any member")
-                return await self._contents(request, place.target)
+                if not await self._is_readable(location, scope):
+                    raise RegistryError(404, "BLOB_UNKNOWN", f"blob {location.target} was not found on any member")
+                return await self._contents(request, location.target)
             case "blobs/uploads", _:
-                return await self._upload(request, scope, place.name, place.target)
-        raise RegistryError(405, "UNSUPPORTED", f"method {request.method} is not allowed for {place.part}")
+                return await self._upload(request, scope, location.name, location.target)
+        raise RegistryError(405, "UNSUPPORTED", f"method {request.method} is not allowed for {location.part}")
 
     # --- reading ---
 
-    async def _listed(self, caller: Caller, namespace: str) -> list[NamedImage]:
-        """The cluster-wide images, with those of one namespace or of all namespaces that the caller may list."""
+    async def _visible_images(self, caller: Caller, namespace: str) -> list[NamedImage]:
+        """Return the cluster-wide images, with those of one namespace or of all namespaces that the caller may list."""
         await self._context.barrier.wait()
 
         def is_listed(owner: str) -> bool:
@@ -192,33 +193,40 @@ class ImageRoutes:
 
         return [image for image in self._registry.images() if not image.namespace or is_listed(image.namespace)]
 
-    async def _is_readable(self, place: RepositoryPath, scope: Scope) -> bool:
-        """Whether the digest in a path exists and belongs to a scope. A follower asks the leader about recent uploads."""
-        if not await self._registry.has(place.target):
+    async def _is_readable(self, location: RepositoryPath, scope: Scope) -> bool:
+        """Return whether the digest in a path exists and belongs to a scope. A follower asks the leader about recent
+        uploads.
+        """
+        if not await self._registry.has(location.target):
             return False
-        if await self._registry.belongs_to(scope, place.target, place.name):
+        if await self._registry.belongs_to(scope, location.target, location.name):
             return True
         if self._context.leadership.is_self:
             return False
-        async with self._ask_leader("HEAD", f"/v2/{place.name}/blobs/{place.target}") as answer:
-            if answer.status not in (200, 404):
-                raise RegistryError(503, "UNAVAILABLE", f"the leader answered with HTTP {answer.status}: try again")
-            return answer.status == 200
+        async with self._ask_leader("HEAD", f"/v2/{location.name}/blobs/{location.target}") as response:
+            if response.status not in (200, 404):
+                raise RegistryError(503, "UNAVAILABLE", f"the leader answered with HTTP {response.status}: try again")
+            return response.status == 200
 
-    async def _manifest(self, place: RepositoryPath, scope: Scope, *, fall_back: bool) -> web.Response:
-        name, digest = place.cluster_name, place.target
+    async def _manifest(self, location: RepositoryPath, scope: Scope, *, fall_back: bool) -> web.Response:
+        name, digest = location.cluster_name, location.target
         if is_digest(digest):
-            exists = await self._is_readable(place, scope)
-            if exists and place.namespace and not fall_back:
-                exists = not await self._is_readable(place._replace(name=name), CLUSTER)
+            exists = await self._is_readable(location, scope)
+            if exists and location.namespace and not fall_back:
+                exists = not await self._is_readable(location._replace(name=name), CLUSTER)
         else:
-            candidates = [self._registry.names.get(each, place.target) for each in (place.name, name)[: 1 + fall_back]]
+            candidates = [
+                self._registry.names.get(repository, location.target)
+                for repository in (location.name, name)[: 1 + fall_back]
+            ]
             digest = next((image.digest for image in candidates if image is not None and scope.can_use(image)), "")
             exists = bool(digest)
             if exists and not await self._registry.has(digest):  # a 404 would send nodes to the public registry
-                raise RegistryError(503, "UNAVAILABLE", f"no reachable member has the content of {name}:{place.target}")
+                raise RegistryError(
+                    503, "UNAVAILABLE", f"no reachable member has the content of {name}:{location.target}"
+                )
         if not exists:
-            raise _not_found(place)
+            raise _not_found(location)
         manifest, data = await self._registry.manifest(digest)
         headers = {**VERSION, "Docker-Content-Digest": digest, "Content-Type": manifest.media_type}
         return web.Response(body=data, headers=headers)
@@ -226,8 +234,8 @@ class ImageRoutes:
     async def _contents(self, request: web.Request, digest: str) -> web.StreamResponse:
         contents = self._registry.contents
         size = await contents.size(digest) or 0
-        begin = _RANGE.fullmatch(request.headers.get("Range", ""))
-        offset = min(int(begin[1]), size) if begin else 0
+        range_match = _RANGE.fullmatch(request.headers.get("Range", ""))
+        offset = min(int(range_match[1]), size) if range_match else 0
         headers = {
             **VERSION,
             "Docker-Content-Digest": digest,
@@ -235,13 +243,13 @@ class ImageRoutes:
             "Content-Length": str(size - offset),
             "Accept-Ranges": "bytes",
         }
-        if begin:
+        if range_match:
             headers["Content-Range"] = f"bytes {offset}-{size - 1}/{size}"
-        response = web.StreamResponse(status=206 if begin else 200, headers=headers)
+        response = web.StreamResponse(status=206 if range_match else 200, headers=headers)
         await response.prepare(request)
         if request.method != "HEAD":
-            async for piece in contents.read(digest, offset):
-                await response.write(piece)
+            async for chunk in contents.read(digest, offset):
+                await response.write(chunk)
         await response.write_eof()
         return response
 
@@ -251,13 +259,15 @@ class ImageRoutes:
         self, request: web.Request, scope: Scope, name: str, target: str, actor: str
     ) -> web.Response:
         data = bytearray()
-        async for piece in request.content.iter_any():
-            data += piece
+        async for chunk in request.content.iter_any():
+            data += chunk
             if len(data) > LIMIT:
                 raise RegistryError(413, "SIZE_INVALID", f"the manifest is larger than the limit of {LIMIT >> 20} MiB")
-        wanted = target if is_digest(target) else ""
-        digest = await self._registry.put_manifest(scope, bytes(data), request.headers.get("Content-Type", ""), wanted)
-        if not wanted:
+        expected_digest = target if is_digest(target) else ""
+        digest = await self._registry.put_manifest(
+            scope, bytes(data), request.headers.get("Content-Type", ""), expected_digest
+        )
+        if not expected_digest:
             try:
                 reference.parse(f"{name}:{target}")
             except reference.ImageNameError as error:
@@ -266,16 +276,18 @@ class ImageRoutes:
         headers = {**VERSION, "Docker-Content-Digest": digest, "Location": f"/v2/{name}/manifests/{target}"}
         return web.Response(status=201, headers=headers)
 
-    async def _remove(self, place: RepositoryPath, actor: str) -> web.Response:
-        named = [image for image in self._registry.images(place.name) if place.target in (image.tag, image.digest)]
-        if not named:
-            raise _not_found(place)
-        await self._registry.remove(named, actor)
+    async def _remove(self, location: RepositoryPath, actor: str) -> web.Response:
+        images = [
+            image for image in self._registry.images(location.name) if location.target in (image.tag, image.digest)
+        ]
+        if not images:
+            raise _not_found(location)
+        await self._registry.remove(images, actor)
         return web.Response(status=202, headers=VERSION)
 
-    async def _upload(self, request: web.Request, scope: Scope, name: str, identity: str) -> web.Response:
+    async def _upload(self, request: web.Request, scope: Scope, name: str, upload_id: str) -> web.Response:
         contents = self._registry.contents
-        if request.method == "POST" and not identity:
+        if request.method == "POST" and not upload_id:
             mounted = request.query.get("mount", "")
             if mounted and await self._registry.can_use(scope, mounted):
                 self._registry.recent.add(scope, [mounted])
@@ -289,10 +301,10 @@ class ImageRoutes:
             if "digest" not in request.query:
                 return _accepted(name, arrival)
         else:
-            found = contents.arriving(identity)
-            if found is None:
+            existing = contents.arriving(upload_id)
+            if existing is None:
                 raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is unknown or has expired: start it again")
-            arrival = found
+            arrival = existing
         match request.method:
             case "GET":
                 return _accepted(name, arrival, 204)
@@ -300,7 +312,7 @@ class ImageRoutes:
                 await arrival.give_up()
                 return web.Response(status=204, headers=VERSION)
             case "PATCH" | "PUT" | "POST":
-                await _take(request, arrival)
+                await _append_body(request, arrival)
                 if request.method == "PATCH":
                     return _accepted(name, arrival)
                 digest = await arrival.finish(request.query.get("digest", ""))
@@ -310,13 +322,17 @@ class ImageRoutes:
 
     # --- between members ---
 
-    async def _by_leader(self, request: web.Request, caller: Caller) -> web.StreamResponse:
+    async def _forward_to_leader(self, request: web.Request, caller: Caller) -> web.StreamResponse:
         """Forward a request to the leader and return its response."""
-        headers = {name: request.headers[name] for name in PASSED_ON if name in request.headers} | {ACTOR: caller.user}
+        headers = {name: request.headers[name] for name in FORWARDED_HEADERS if name in request.headers} | {
+            ACTOR: caller.user
+        }
         body = request.content if request.can_read_body else None
-        async with self._ask_leader(request.method, request.raw_path, body, headers) as answer:
-            kept = {name: value for name, value in answer.headers.items() if name.lower() not in ("server", "date")}
-            return web.Response(status=answer.status, body=await answer.read(), headers=kept)
+        async with self._ask_leader(request.method, request.raw_path, body, headers) as response:
+            response_headers = {
+                name: value for name, value in response.headers.items() if name.lower() not in ("server", "date")
+            }
+            return web.Response(status=response.status, body=await response.read(), headers=response_headers)
 
     @asynccontextmanager
     async def _ask_leader(
@@ -324,11 +340,11 @@ class ImageRoutes:
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         leader = self._context.leadership.leader
         try:
-            async with self._registry.peers.request(leader, method, path, body, headers) as answer:
-                yield answer
+            async with self._registry.peers.request(leader, method, path, body, headers) as response:
+                yield response
         except (OSError, aiohttp.ClientError, TimeoutError) as error:
-            why = str(error) or type(error).__name__
-            raise RegistryError(503, "UNAVAILABLE", f"cannot reach the leader: {why}: try again") from None
+            reason = str(error) or type(error).__name__
+            raise RegistryError(503, "UNAVAILABLE", f"cannot reach the leader: {reason}: try again") from None
 
     async def _for_member(self, request: web.Request, path: str, caller: Caller) -> web.StreamResponse:
         if not caller.is_member:
@@ -343,7 +359,7 @@ class ImageRoutes:
         return await self._contents(request, digest)
 
 
-async def _take(request: web.Request, arrival: Arrival) -> None:
+async def _append_body(request: web.Request, arrival: Arrival) -> None:
     """Append a request's body to an upload. An interrupted body ends the upload, because it is unknown how much arrived."""
     try:
         async for piece in request.content.iter_chunked(256 << 10):
@@ -353,9 +369,9 @@ async def _take(request: web.Request, arrival: Arrival) -> None:
         raise
 
 
-def _not_found(place: RepositoryPath) -> RegistryError:
-    where = f' in namespace "{place.namespace}"' if place.namespace else ""
-    return RegistryError(404, "MANIFEST_UNKNOWN", f"image {place.cluster_name}:{place.target} not found{where}")
+def _not_found(location: RepositoryPath) -> RegistryError:
+    where = f' in namespace "{location.namespace}"' if location.namespace else ""
+    return RegistryError(404, "MANIFEST_UNKNOWN", f"image {location.cluster_name}:{location.target} not found{where}")
 
 
 def _created(name: str, digest: str) -> web.Response:

@@ -26,7 +26,7 @@ DONE: Final = (
 
 
 class _Metadata(msgspec.Struct):
-    resourceVersion: str = "0"  # noqa: N815 - as the document says it
+    resourceVersion: str = "0"  # noqa: N815 - the JSON field name
 
 
 class _Document(msgspec.Struct):
@@ -43,15 +43,15 @@ class KubectlSessions:
         self._first: OrderedDict[tuple[str, str], int] = OrderedDict()
 
     def joined(self, headers: Mapping[str, str], caller: Caller, options: pb.WriteOptions) -> pb.WriteOptions:
-        """A write's options, with its session's first write as the cause."""
+        """Return a write's options, with its session's first write as the cause."""
         session = headers.get(HEADER)
         first = self._first.get((caller.user, session)) if session else None
         if first is None:
             return options
-        found = pb.WriteOptions()
-        found.CopyFrom(options)  # the options passed in may be shared
-        found.cause.revision = first
-        return found
+        joined = pb.WriteOptions()
+        joined.CopyFrom(options)  # the options passed in may be shared
+        joined.cause.revision = first
+        return joined
 
     def note(self, headers: Mapping[str, str], caller: Caller, response: pb.WriteResponse, *, dry_run: bool) -> None:
         """Remember the first write of a session."""

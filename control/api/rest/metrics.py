@@ -25,7 +25,7 @@ from control.api.rest.request import Request, Series
 from control.registry.resources import Registry
 from steersman._shared.histogram import cumulative
 
-# Seconds: from a read out of memory to what runs into its deadline.
+# Seconds. They range from an in-memory read to the request timeout.
 BUCKETS: Final = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)
 VERBS: Final = {  # as Kubernetes' metrics write them
     "get": "GET",
@@ -56,25 +56,25 @@ class RequestMetrics:
         self._custom: set[Series] = set()  # those of custom kinds, which are dropped with their kind
         self._requests: dict[tuple[Series, int], int] = {}
         self._times: dict[Series, list[float]] = {}  # a count for each bucket, the rest, and the sum of seconds
-        self._under_way: dict[Series, int] = {}
+        self._in_flight: dict[Series, int] = {}
         registry.register(self)
 
     def begin(self, request: Request, series: Series) -> None:
         """Count the start of a request for something that is served."""
         request.series = series
-        under_way = self._under_way.get(series)
-        if under_way is None:
+        in_flight = self._in_flight.get(series)
+        if in_flight is None:
             self._add(series)
-        self._under_way[series] = (under_way or 0) + 1
+        self._in_flight[series] = (in_flight or 0) + 1
 
     def _add(self, series: Series) -> None:
         """Note a new series, and drop those of deleted kinds so that their number does not grow."""
         if obsolete := self._obsolete():
             self._custom -= obsolete
             self._requests = {key: count for key, count in self._requests.items() if key[0] not in obsolete}
-            for gone in obsolete:
-                del self._under_way[gone]
-                self._times.pop(gone, None)
+            for stale in obsolete:
+                del self._in_flight[stale]
+                self._times.pop(stale, None)
         if _kind_of(series) in self._custom_kinds():
             self._custom.add(series)
 
@@ -82,19 +82,19 @@ class RequestMetrics:
         return {(kind.group, kind.version, kind.plural) for kind in self._kinds.resources if kind.is_custom}
 
     def _obsolete(self) -> set[Series]:
-        """The series of custom kinds that are no longer served, once their last request has ended."""
+        """Return the series of custom kinds that are no longer served, once their last request has ended."""
         served = self._custom_kinds()
         return {
             series
             for series in list(self._custom)
-            if _kind_of(series) not in served and not self._under_way.get(series)
+            if _kind_of(series) not in served and not self._in_flight.get(series)
         }
 
     def end(self, request: Request, code: int, seconds: float) -> None:
         """Count the end of a request: it was answered, or its client has gone."""
         series = request.series
         if series is not None:
-            self._under_way[series] -= 1
+            self._in_flight[series] -= 1
         else:
             series = Series(
                 request.method if request.method in ("GET", "HEAD", "PUT", "PATCH", "POST", "DELETE") else "other"
@@ -113,19 +113,20 @@ class RequestMetrics:
             if not series.long and series not in obsolete:
                 labels = tuple(getattr(series, name) for name in SLI_LABELS[:-1])
                 sums[labels] = [
-                    one + other for one, other in zip(times, sums.get(labels, [0.0] * len(times)), strict=True)
+                    value + subtotal
+                    for value, subtotal in zip(times, sums.get(labels, [0.0] * len(times)), strict=True)
                 ]
-        took = HistogramMetricFamily(
+        durations = HistogramMetricFamily(
             "apiserver_request_sli_duration_seconds",
             "Request latency in seconds, excluding watches and streams",
             labels=SLI_LABELS,
         )
         for labels, (*counts, seconds) in sums.items():
-            took.add_metric((*labels, "apiserver"), cumulative(BUCKETS, counts), seconds)
-        return took
+            durations.add_metric((*labels, "apiserver"), cumulative(BUCKETS, counts), seconds)
+        return durations
 
     def collect(self) -> Iterable[Metric]:
-        """For prometheus-client; from any thread."""
+        """Yield the metrics. prometheus-client may call this from any thread."""
         obsolete = self._obsolete()
         total = CounterMetricFamily(
             "apiserver_request", "Requests by verb, resource and HTTP code", labels=(*LABELS, "code")
@@ -134,24 +135,26 @@ class RequestMetrics:
             if series not in obsolete:
                 total.add_metric((*series, "apiserver", str(code)), count)
         yield total
-        took = HistogramMetricFamily("apiserver_request_duration_seconds", "Request latency in seconds", labels=LABELS)
+        durations = HistogramMetricFamily(
+            "apiserver_request_duration_seconds", "Request latency in seconds", labels=LABELS
+        )
         for series, times in list(self._times.items()):
             if series in obsolete:
                 continue
             *counts, seconds = list(times)
-            took.add_metric((*series, "apiserver"), cumulative(BUCKETS, counts), seconds)
-        yield took
+            durations.add_metric((*series, "apiserver"), cumulative(BUCKETS, counts), seconds)
+        yield durations
         yield self._sli_durations(obsolete)
         kinds = {"readOnly": 0, "mutating": 0}
-        long = GaugeMetricFamily("apiserver_longrunning_requests", "Open watches and streams", labels=LABELS)
-        for series, number in list(self._under_way.items()):
+        long_running = GaugeMetricFamily("apiserver_longrunning_requests", "Open watches and streams", labels=LABELS)
+        for series, number in list(self._in_flight.items()):
             if series in obsolete:
                 continue
             if series.long:
-                long.add_metric((*series, "apiserver"), number)
+                long_running.add_metric((*series, "apiserver"), number)
             else:
                 kinds["readOnly" if series.verb in READS else "mutating"] += number
-        yield long
+        yield long_running
         inflight = GaugeMetricFamily(
             "apiserver_current_inflight_requests",
             "Requests in flight, excluding watches and streams",
@@ -166,15 +169,15 @@ def _kind_of(series: Series) -> tuple[str, str, str]:
     return series.group, series.version, series.resource
 
 
-def of_resource(verb: str, found: RequestInfo, *, dry_run: bool = False) -> Series:
-    """The series of a request for a resource that is served."""
-    scope = "resource" if found.name else "namespace" if found.namespace else "cluster"
-    label = "CONNECT" if found.subresource in STREAMS else VERBS.get(verb, "other")
-    tried = "All" if dry_run else ""
-    return Series(label, tried, found.group, found.version, found.plural, found.subresource, scope)
+def of_resource(verb: str, info: RequestInfo, *, dry_run: bool = False) -> Series:
+    """Return the series of a request for a resource that is served."""
+    scope = "resource" if info.name else "namespace" if info.namespace else "cluster"
+    label = "CONNECT" if info.subresource in STREAMS else VERBS.get(verb, "other")
+    dry_run_label = "All" if dry_run else ""
+    return Series(label, dry_run_label, info.group, info.version, info.plural, info.subresource, scope)
 
 
 def of_path(method: str, path: str) -> Series:
-    """The series of a non-resource request."""
+    """Return the series of a non-resource request."""
     name = path.split("/", 2)[1]
     return Series(method if method in READS else "other", subresource=f"/{name}" if name in PATHS else "")

@@ -1,7 +1,6 @@
 """Content negotiation: JSON, YAML or protobuf; whole objects, their metadata, or a Table (KEP 555, meta.k8s.io).
 
-The Accept header is read once for each of its values. Objects are stored as JSON, so clients that accept JSON and protobuf
-equally get JSON.
+Parsed Accept headers are cached. Objects are stored as JSON, so clients that accept JSON and protobuf equally get JSON.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ class Representation:
 
     Attributes:
         kind: WHOLE, TABLE or METADATA.
-        version: of meta.k8s.io, for the latter two.
+        version: the meta.k8s.io version of a TABLE or METADATA response.
         media: JSON_TYPE, YAML_TYPE or PROTOBUF_TYPE.
         for_protobuf: whether Kubernetes would send this metadata as protobuf, where list items have no kind.
     """
@@ -41,7 +40,7 @@ class Representation:
 
     @property
     def api_version(self) -> str:
-        """Of Table and PartialObjectMetadata."""
+        """The apiVersion of a Table or PartialObjectMetadata response."""
         return f"{META}/{self.version}"
 
 
@@ -57,30 +56,30 @@ class MediaRange:
     quality: float
 
 
-@lru_cache(maxsize=512)  # clients of one kind send one value, and few are sent in all
+@lru_cache(maxsize=512)  # clients send only a few distinct values
 def media_ranges(accept: str) -> tuple[MediaRange, ...]:
-    """An Accept header's media ranges, best first."""
-    found = []
+    """Return an Accept header's media ranges, best first."""
+    ranges = []
     for part in accept.split(","):
         media, *parameters = (piece.strip() for piece in part.split(";"))
         if not media:
             continue
-        given = {}
+        options = {}
         for parameter in parameters:
             key, _, value = parameter.partition("=")
-            given[key.strip().lower()] = value.strip().strip('"')
+            options[key.strip().lower()] = value.strip().strip('"')
         try:
-            quality = float(given.pop("q", "1"))
+            quality = float(options.pop("q", "1"))
         except ValueError:
             quality = 0.0
         if quality > 0:
-            found.append(MediaRange(media.lower(), given, quality))
-    return tuple(sorted(found, key=lambda media_range: -media_range.quality))
+            ranges.append(MediaRange(media.lower(), options, quality))
+    return tuple(sorted(ranges, key=lambda media_range: -media_range.quality))
 
 
 @lru_cache(maxsize=512)
 def representation_of(accept: str, *, stream: bool = False, protobuf: bool = False) -> Representation:
-    """The representation of a response.
+    """Choose the representation of a response.
 
     Args:
         accept: the header.
@@ -92,19 +91,19 @@ def representation_of(accept: str, *, stream: bool = False, protobuf: bool = Fal
     """
     if not accept.strip():
         return PLAIN
-    found: tuple[float, Representation] | None = None  # in protobuf, unless JSON is equally acceptable
+    protobuf_choice: tuple[float, Representation] | None = None  # used unless JSON is equally acceptable
     for media_range in media_ranges(accept):
-        if found is not None and media_range.quality < found[0]:
+        if protobuf_choice is not None and media_range.quality < protobuf_choice[0]:
             break
         representation = _representation(media_range, stream=stream, protobuf=protobuf)
         if representation is None:
             continue
         if representation.media != PROTOBUF_TYPE:
-            replaces_protobuf = found is not None and representation.kind is METADATA
+            replaces_protobuf = protobuf_choice is not None and representation.kind is METADATA
             return replace(representation, for_protobuf=True) if replaces_protobuf else representation
-        found = found or (media_range.quality, representation)
-    if found is not None:
-        return found[1]
+        protobuf_choice = protobuf_choice or (media_range.quality, representation)
+    if protobuf_choice is not None:
+        return protobuf_choice[1]
     offered = [JSON_TYPE, *((PROTOBUF_TYPE,) if protobuf else ())]
     if stream:
         raise not_acceptable(*(f"{media};stream=watch" for media in offered))
@@ -112,27 +111,27 @@ def representation_of(accept: str, *, stream: bool = False, protobuf: bool = Fal
 
 
 def _representation(media_range: MediaRange, *, stream: bool, protobuf: bool) -> Representation | None:
-    """What one media range asks for, if it can be given."""
+    """Return the representation that a media range requests, or None if it is not available."""
     if media_range.media not in (JSON_TYPE, YAML_TYPE, PROTOBUF_TYPE, *ANYTHING) or (
         media_range.media == YAML_TYPE and stream
     ):
         return None
     media = JSON_TYPE if media_range.media in ANYTHING else media_range.media
-    given = media_range.parameters
-    wanted, version = given.get("as", ""), given.get("v", "v1")
-    if not wanted:
-        if "g" in given or "v" in given:
-            return None  # of which kind?
+    parameters = media_range.parameters
+    as_kind, version = parameters.get("as", ""), parameters.get("v", "v1")
+    if not as_kind:
+        if "g" in parameters or "v" in parameters:
+            return None  # a group or version without a kind
         return Representation(media=media) if protobuf or media != PROTOBUF_TYPE else None
-    if wanted == TABLE and media == PROTOBUF_TYPE:  # its cells have no types
+    if as_kind == TABLE and media == PROTOBUF_TYPE:  # its cells have no types
         return None
-    if wanted in _AS and given.get("g", META) == META and version in VERSIONS:
-        return Representation(_AS[wanted], version, media)
+    if as_kind in _AS and parameters.get("g", META) == META and version in VERSIONS:
+        return Representation(_AS[as_kind], version, media)
     return None
 
 
 def not_acceptable(*offered: str) -> ApiError:
-    """The refusal when nothing that the client accepts can be given."""
+    """Return the 406 error for a client that accepts none of the offered media types."""
     return ApiError(
         "NotAcceptable", f"only the following media types are accepted: {', '.join(offered or (JSON_TYPE, YAML_TYPE))}"
     )

@@ -1,10 +1,10 @@
 """OpenAPI: versions 2 and 3 for the served kinds, which kubectl uses to validate and explain.
 
-Made of the published schemas (and of custom kinds' own), as far as served kinds reach, when first asked for after kinds
-came or went; off the event loop, because the whole takes a good part of a second. Groups whose kinds stayed keep their
-documents, and version 2 is made only for clients that ask for it. Version 3 is one document for each
-group and version, with an index of their digests, which lets clients cache them while they do not change. Version
-2 is one document for all, as JSON or in the protobuf representation that older clients insist on (`gnostic`).
+The documents are built on the first request after the served kinds change. That runs in a thread, because it takes a
+good part of a second. Unchanged groups keep their documents, and version 2 is built only for clients that ask for it.
+Version 3 is one document for each group and version, with an index of their digests, which lets clients cache them
+while they do not change. Version 2 is one document for all, as JSON or in the protobuf representation that older
+clients insist on (`gnostic`).
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ PATCH_TYPES: Final = (
 )
 MEDIA: Final = ("application/json", "application/yaml")
 
-# Query parameters by verb: (name, type, what it means).
+# Query parameters by verb, as (name, type, description).
 _PRETTY: Final = ("pretty", "string", "If 'true', the response is pretty-printed.")
 _DRY_RUN: Final = ("dryRun", "string", "If 'All', the request is processed but not persisted.")
 _MANAGER: Final = ("fieldManager", "string", "The manager name to record for this change in metadata.managedFields.")
@@ -102,7 +102,7 @@ PROTOBUF_V2: Final = (
 
 
 def media_v2(accept: str) -> str:
-    """The media type in which version 2 is answered. Raises ApiError 406."""
+    """Choose the media type for OpenAPI v2. Raises ApiError 406."""
     for media_range in media_ranges(accept):
         if media_range.media in PROTOBUF_V2:
             return PROTOBUF_V2[0]  # the older name cannot even be parsed as a media type
@@ -114,7 +114,7 @@ def media_v2(accept: str) -> str:
 
 
 def media_v3(accept: str) -> str:
-    """Likewise version 3: JSON only. Raises ApiError 406."""
+    """Choose the media type for OpenAPI v3, which is always JSON. Raises ApiError 406."""
     if accept.strip() and not any(media_range.media in (JSON_TYPE, *ANYTHING) for media_range in media_ranges(accept)):
         raise not_acceptable(JSON_TYPE)
     return JSON_TYPE
@@ -137,7 +137,7 @@ class OpenApiDocuments:
 
 
 class OpenApi:
-    """The documents, made when asked for."""
+    """Builds the documents on demand, and caches them."""
 
     def __init__(self, registry: Registry, version: str) -> None:
         self._registry = registry
@@ -146,14 +146,14 @@ class OpenApi:
         self._building: asyncio.Task[OpenApiDocuments] | None = None
 
     async def built(self, *, v2: bool = False) -> OpenApiDocuments:
-        """The documents of the kinds that are served now; `v2`: with those of version 2."""
+        """Return the documents for the currently served kinds. Pass `v2` if version 2 is needed too."""
         while True:
-            built, now = self._built, self._registry.generation
-            if built is not None and built.generation == now and (built.v2[0] or not v2):
+            built, generation = self._built, self._registry.generation
+            if built is not None and built.generation == generation and (built.v2[0] or not v2):
                 return built
             if self._building is None or self._building.done():
-                making = asyncio.to_thread(build, self._registry.resources, now, self._version, built, v2=v2)
-                self._building = asyncio.ensure_future(making)
+                work = asyncio.to_thread(build, self._registry.resources, generation, self._version, built, v2=v2)
+                self._building = asyncio.ensure_future(work)
             built = self._built = await asyncio.shield(self._building)
             if built.v2[0] or not v2:
                 return built
@@ -167,7 +167,7 @@ def build(
     *,
     v2: bool = True,
 ) -> OpenApiDocuments:
-    """Make the documents; `before`: of an earlier generation."""
+    """Build the documents, reusing those in `before` for unchanged groups."""
     kinds = tuple(resources)
     built = OpenApiDocuments(generation)
     groups: dict[str, list[Resource]] = {}
@@ -192,7 +192,7 @@ def build(
 
 
 def with_remote(index: bytes, remote: Mapping[str, Any]) -> bytes:
-    """The index of version 3 with entries of other servers, whose documents are fetched from them."""
+    """Return the index of version 3 with entries of other servers, whose documents are fetched from them."""
     return msgspec.json.encode({"paths": {**remote, **msgspec.json.decode(index)["paths"]}}) if remote else index
 
 
@@ -201,34 +201,34 @@ def _digest(body: bytes) -> str:
 
 
 def path_of(resource: Resource) -> str:
-    """A kind's group and version as a path."""
+    """Return a kind's group and version as a path."""
     return f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
 
 
 def _document_v3(kinds: list[Resource], version: str) -> Document:
-    closure = Definitions("#/components/schemas/", v3=True)
-    paths = _paths(kinds, closure, v3=True)
+    definitions = Definitions("#/components/schemas/", v3=True)
+    paths = _paths(kinds, definitions, v3=True)
     return {
         "openapi": "3.0.0",
         "info": {"title": "Kubernetes", "version": version},
         "paths": paths,
-        "components": {"schemas": closure.collected()},
+        "components": {"schemas": definitions.collected()},
     }
 
 
 def _document_v2(kinds: Iterable[Resource], version: str) -> Document:
-    closure = Definitions("#/definitions/", v3=False)
-    paths = _paths(kinds, closure, v3=False)
+    definitions = Definitions("#/definitions/", v3=False)
+    paths = _paths(kinds, definitions, v3=False)
     return {
         "swagger": "2.0",
         "info": {"title": "Kubernetes", "version": version},
         "paths": paths,
-        "definitions": closure.collected(),
+        "definitions": definitions.collected(),
     }
 
 
 def _patch_types(resource: Resource) -> tuple[str, ...]:
-    """The patch types that a kind supports; kubectl uses them to choose how to apply."""
+    """Return the patch types that a kind supports; kubectl uses them to choose how to apply."""
     return tuple(kind for kind in PATCH_TYPES if resource.strategic or "strategic" not in kind)
 
 
@@ -240,8 +240,8 @@ def _paths(kinds: Iterable[Resource], definitions: Definitions, *, v3: bool) -> 
         collection = f"{base}/namespaces/{{namespace}}" if resource.namespaced else base
         item = f"{collection}/{resource.plural}/{{name}}"
         if resource.namespaced and "list" in verbs:
-            _add(paths, f"{base}/{resource.plural}", resource, ("list",), definitions, v3=v3, everywhere=True)
-        _add(
+            _add_path(paths, f"{base}/{resource.plural}", resource, ("list",), definitions, v3=v3, all_namespaces=True)
+        _add_path(
             paths,
             f"{collection}/{resource.plural}",
             resource,
@@ -249,7 +249,7 @@ def _paths(kinds: Iterable[Resource], definitions: Definitions, *, v3: bool) -> 
             definitions,
             v3=v3,
         )
-        _add(
+        _add_path(
             paths,
             item,
             resource,
@@ -258,12 +258,12 @@ def _paths(kinds: Iterable[Resource], definitions: Definitions, *, v3: bool) -> 
             v3=v3,
         )
         for name in resource.subresources:
-            known = [verb for verb in SUBRESOURCE_VERBS.get(name, ("get",)) if verb in METHODS]
-            _add(paths, f"{item}/{name}", resource, known, definitions, v3=v3, subresource=name)
+            subresource_verbs = [verb for verb in SUBRESOURCE_VERBS.get(name, ("get",)) if verb in METHODS]
+            _add_path(paths, f"{item}/{name}", resource, subresource_verbs, definitions, v3=v3, subresource=name)
     return dict(sorted(paths.items()))
 
 
-def _add(
+def _add_path(
     paths: dict[str, Document],
     path: str,
     resource: Resource,
@@ -272,52 +272,53 @@ def _add(
     *,
     v3: bool,
     subresource: str = "",
-    everywhere: bool = False,
+    all_namespaces: bool = False,
 ) -> None:
     operations: Document = {}
     for verb in verbs:
         operations[METHODS[verb]] = _operation(
-            resource, verb, definitions, v3=v3, subresource=subresource, everywhere=everywhere
+            resource, verb, definitions, v3=v3, subresource=subresource, all_namespaces=all_namespaces
         )
     if not operations:
         return
-    given = [name for name in ("namespace", "name") if f"{{{name}}}" in path]
-    if given:
-        operations["parameters"] = [_parameter(name, "string", "", "path", v3=v3) for name in given]
+    path_parameters = [name for name in ("namespace", "name") if f"{{{name}}}" in path]
+    if path_parameters:
+        operations["parameters"] = [_parameter(name, "string", "", "path", v3=v3) for name in path_parameters]
     paths[path] = operations
 
 
 def _operation(
-    resource: Resource, verb: str, definitions: Definitions, *, v3: bool, subresource: str, everywhere: bool
+    resource: Resource, verb: str, definitions: Definitions, *, v3: bool, subresource: str, all_namespaces: bool
 ) -> Document:
     group, version, kind = SUBRESOURCE_KINDS.get(subresource, (resource.group, resource.version, resource.kind))
     body = definitions.kind(group, version, kind) if subresource in SUBRESOURCE_KINDS else definitions.of(resource)
-    answer = definitions.list_of(resource) if verb in ("list", "deletecollection") else body
+    response_schema = definitions.list_of(resource) if verb in ("list", "deletecollection") else body
     if verb in ("delete", "deletecollection"):
-        answer = definitions.published(STATUS)
-    words = {"update": "replace", "get": "read", "deletecollection": "deleteCollection"}
-    scope = "Namespaced" if resource.namespaced and not everywhere else ""
-    where = resource.group.partition(".")[0].title() or "Core"
-    name = f"{words.get(verb, verb)}{where}{resource.version.title()}{scope}{resource.kind}"
-    name += subresource.title() + ("ForAllNamespaces" if everywhere else "")
+        response_schema = definitions.published(STATUS)
+    verb_names = {"update": "replace", "get": "read", "deletecollection": "deleteCollection"}
+    scope = "Namespaced" if resource.namespaced and not all_namespaces else ""
+    group_name = resource.group.partition(".")[0].title() or "Core"
+    name = f"{verb_names.get(verb, verb)}{group_name}{resource.version.title()}{scope}{resource.kind}"
+    name += subresource.title() + ("ForAllNamespaces" if all_namespaces else "")
     operation: Document = {
         "operationId": name,
         "description": f"{verb} {resource.plural}{'/' + subresource if subresource else ''}",
         "tags": [f"{resource.group.partition('.')[0] or 'core'}_{resource.version}"],
         "parameters": [
-            _parameter(one, kind_, description, "query", v3=v3) for one, kind_, description in PARAMETERS[verb]
+            _parameter(parameter, type_name, description, "query", v3=v3)
+            for parameter, type_name, description in PARAMETERS[verb]
         ],
         "x-kubernetes-action": ACTIONS.get(verb, verb),
         GVK: {"group": group, "kind": kind, "version": version},
     }
-    wanted: Document | None = None
+    request_schema: Document | None = None
     media: tuple[str, ...] = MEDIA
     if verb in ("create", "update"):
-        wanted = body
+        request_schema = body
     elif verb == "patch":
-        wanted, media = definitions.published(PATCH), _patch_types(resource)
+        request_schema, media = definitions.published(PATCH), _patch_types(resource)
     elif verb in ("delete", "deletecollection"):
-        wanted = definitions.published(DELETE_OPTIONS)
+        request_schema = definitions.published(DELETE_OPTIONS)
     codes = {
         "create": ("200", "201", "202"),
         "update": ("200", "201"),
@@ -325,28 +326,30 @@ def _operation(
         "delete": ("200", "202"),
     }
     if v3:
-        if wanted is not None:
+        if request_schema is not None:
             operation["requestBody"] = {
-                "content": {one: {"schema": wanted} for one in media},
+                "content": {media_type: {"schema": request_schema} for media_type in media},
                 **({"required": True} if verb in ("create", "update", "patch") else {}),
             }
         operation["responses"] = {
-            code: {"description": "OK", "content": {one: {"schema": answer} for one in MEDIA}}
+            code: {"description": "OK", "content": {media_type: {"schema": response_schema} for media_type in MEDIA}}
             for code in codes.get(verb, ("200",))
         }
         return operation
-    operation["consumes"] = list(media) if wanted is not None else ["*/*"]
+    operation["consumes"] = list(media) if request_schema is not None else ["*/*"]
     operation["produces"] = list(MEDIA)
-    if wanted is not None:
+    if request_schema is not None:
         required = {"required": True} if verb in ("create", "update", "patch") else {}
-        operation["parameters"].append({"name": "body", "in": "body", "schema": wanted, **required})
-    operation["responses"] = {code: {"description": "OK", "schema": answer} for code in codes.get(verb, ("200",))}
+        operation["parameters"].append({"name": "body", "in": "body", "schema": request_schema, **required})
+    operation["responses"] = {
+        code: {"description": "OK", "schema": response_schema} for code in codes.get(verb, ("200",))
+    }
     return operation
 
 
-def _parameter(name: str, kind: str, description: str, place: str, *, v3: bool) -> Document:
-    parameter: Document = {"name": name, "in": place, "description": description}
-    if place == "path":
+def _parameter(name: str, kind: str, description: str, location: str, *, v3: bool) -> Document:
+    parameter: Document = {"name": name, "in": location, "description": description}
+    if location == "path":
         parameter["required"] = True
         parameter["description"] = f"the object's {name}" if name == "name" else "the object's namespace"
     if v3:

@@ -40,7 +40,7 @@ _PROPAGATION: Final = {
 
 
 def parse(text: str) -> Query:
-    """A query string's parameters; of repeated ones the first counts. Raises ApiError 400."""
+    """Parse a query string. If a parameter is repeated, its first value is used. Raises ApiError 400."""
     if not text:
         return EMPTY
     try:
@@ -51,7 +51,7 @@ def parse(text: str) -> Query:
 
 
 def flag(query: Query, name: str) -> bool | None:
-    """A Boolean; None: it is not there."""
+    """Return a boolean parameter, or None if it is absent."""
     value = query.get(name)
     if value is None:
         return None
@@ -59,21 +59,21 @@ def flag(query: Query, name: str) -> bool | None:
 
 
 def number(query: Query, name: str) -> int | None:
-    """A whole number; None: it is not there. Raises ApiError 400."""
+    """Return an integer parameter, or None if it is absent or empty. Raises ApiError 400."""
     value = query.get(name)
     if not value:
         return None
     try:
-        found = int(value)
-        if abs(found) > MAX_INT64:
+        parsed = int(value)
+        if abs(parsed) > MAX_INT64:
             raise ValueError("the value does not fit into 64 bits")
-        return found
+        return parsed
     except ValueError:
         raise bad_request(f'strconv.ParseInt: parsing "{value}": invalid syntax: {name} must be an integer') from None
 
 
 def timeout(query: Query) -> float:
-    """Seconds that the client gives a request. Raises ApiError 400."""
+    """Return the request's timeout in seconds, at most the default. Raises ApiError 400."""
     value = query.get("timeout")
     if not value:
         return DEFAULT_TIMEOUT_S
@@ -86,12 +86,12 @@ def timeout(query: Query) -> float:
 
 @dataclass(frozen=True, slots=True)
 class ListOptions:
-    """Of lists, watches and deletions of collections.
+    """The options of a list, a watch or a collection delete.
 
     Attributes:
-        revision: of resourceVersion; None: not given.
-        match: resourceVersionMatch.
-        timeout_s: of timeoutSeconds; None: not given.
+        revision: `resourceVersion`, or None if it is not set.
+        match: `resourceVersionMatch`.
+        timeout_s: `timeoutSeconds`, or None if it is not set.
     """
 
     labels: str = ""
@@ -110,7 +110,7 @@ _NO_OPTIONS: Final = ListOptions()
 
 
 def list_options(query: Query, *, watch: bool = False) -> ListOptions:
-    """Read and check them. Raises ApiError 400 or 422."""
+    """Parse and validate list options. Raises ApiError 400 or 422."""
     if not query and not watch:
         return _NO_OPTIONS
     revision = query.get("resourceVersion", "")
@@ -190,18 +190,19 @@ def _check_watch(options: ListOptions) -> None:
         raise invalid("ListOptions", "", problems, group=META_GROUP)
 
 
-def _forbidden(field: str, why: str) -> Cause:
-    return Cause("FieldValueForbidden", f"Forbidden: {why}", field)
+def _forbidden(field: str, reason: str) -> Cause:
+    return Cause("FieldValueForbidden", f"Forbidden: {reason}", field)
 
 
 def _unsupported(field: str, value: str, *supported: str) -> Cause:
-    known = ", ".join(f'"{one}"' for one in supported)
-    return Cause("FieldValueNotSupported", f'Unsupported value: "{value}": supported values: {known}', field)
+    choices = ", ".join(f'"{choice}"' for choice in supported)
+    return Cause("FieldValueNotSupported", f'Unsupported value: "{value}": supported values: {choices}', field)
 
 
 def write_options(query: Query, agent: str, kind: str) -> pb.WriteOptions:
-    """Options of a write, not to be changed; `kind`: CreateOptions, UpdateOptions or PatchOptions, for the refusal.
-    Raises ApiError 422.
+    """Parse a write's options. The result may be shared, so do not modify it. Raises ApiError 422.
+
+    `kind` names the options in errors, for example CreateOptions.
     """
     if not query:
         return _plain_options(agent)
@@ -235,12 +236,12 @@ def write_options(query: Query, agent: str, kind: str) -> pb.WriteOptions:
 
 @lru_cache(maxsize=64)
 def _plain_options(agent: str) -> pb.WriteOptions:
-    """The default options."""
+    """Return the default options."""
     return pb.WriteOptions(field_validation=pb.WriteOptions.WARN, client=agent)
 
 
 def propagation(policy: str, orphan: bool | None) -> pb.DeleteRequest.Propagation.ValueType:
-    """What becomes of what the object owns. Raises ApiError 422."""
+    """Return a deletion's propagation policy. Raises ApiError 422."""
     problems = []
     if policy and orphan is not None:
         problems.append(

@@ -1,10 +1,14 @@
-"""GET of one object and of many.
+"""The REST verbs get and list.
 
 An object is its stored document plus the null fields that Kubernetes sends (`serialized`). A list is joined from such
 bytes between a head and a tail. Only Tables are built from fully decoded objects.
 
-What resourceVersion means for a list (KEP 2340): nothing, the newest state; 0, whatever this member knows; N with
-Exact, the state at N; any other N, a state at least as new as N.
+A list's resourceVersion selects the state to read (KEP 2340):
+
+    not set         the newest state
+    0               the state that this member has
+    N with Exact    the state at N
+    any other N     a state at least as new as N
 """
 
 from __future__ import annotations
@@ -42,7 +46,7 @@ _metadata = msgspec.json.Decoder(_Object)
 
 
 class ReadHandlers:
-    """The reading verbs."""
+    """Serves get and list requests."""
 
     def __init__(self, handlers: Handlers) -> None:
         self._handlers = handlers
@@ -51,7 +55,7 @@ class ReadHandlers:
         self.serialized = SerializedObjects(sizing.buffer_bytes(sizing.available_memory()))
 
     async def get(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
-        """One object."""
+        """Get one object."""
         resource, subresource = target.resource, target.subresource
         if resource.virtual:
             document = await self._reads.virtual_get(resource, target.namespace, target.name, target.caller)
@@ -63,8 +67,8 @@ class ReadHandlers:
                 name=target.name,
                 subresource=subresource,
             )
-            found = await self._reads.get(message, target.caller)
-            resource, value = registry.SCALES, found.object.json
+            scale = await self._reads.get(message, target.caller)
+            resource, value = registry.SCALES, scale.object.json
         else:
             stale_ok = query.get("resourceVersion") == "0"
             kv = await self._reads.find(
@@ -78,7 +82,7 @@ class ReadHandlers:
         return responses.of_bytes(request, query, value, representation)
 
     async def list(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
-        """Many objects at one revision."""
+        """List objects at one revision."""
         resource = target.resource
         options = list_options(query)
         selection = selection_of(target, options)
@@ -122,7 +126,7 @@ class ReadHandlers:
     # --- representations ---
 
     def represent_one(self, resource: Resource, value: bytes, representation: Representation, query: Query) -> bytes:
-        """One object in the representation that the client wants."""
+        """Return one object in the representation that the client wants."""
         if representation.kind is WHOLE:
             return self.serialized.whole(resource, value)
         if representation.kind is METADATA:
@@ -138,7 +142,7 @@ class ReadHandlers:
         representation: Representation,
         query: Query,
     ) -> bytes:
-        """A list in the representation that the client wants."""
+        """Return a list in the representation that the client wants."""
         if representation.kind is TABLE:
             return self.table(resource, listing, values, representation, query)
         if representation.kind is METADATA:
@@ -159,9 +163,9 @@ class ReadHandlers:
         *,
         headers: bool = True,
     ) -> bytes:
-        """A Table; `headers`: with the columns' definitions."""
+        """Build a Table. It includes the column definitions only if `headers` is set."""
         include = included(query)
-        found: dict[str, Any] = registry.table(
+        table: dict[str, Any] = registry.table(
             resource,
             map(msgspec.json.decode, values),
             self._clock.now(),
@@ -171,20 +175,20 @@ class ReadHandlers:
             continue_token=listing.continue_token,
             remaining=listing.remaining,
         )
-        found["apiVersion"] = representation.api_version
+        table["apiVersion"] = representation.api_version
         if include == "Metadata":
-            for row in found["rows"]:
+            for row in table["rows"]:
                 row["object"]["apiVersion"] = representation.api_version
         elif include == "Object":
-            for row, value in zip(found["rows"], values, strict=True):
+            for row, value in zip(table["rows"], values, strict=True):
                 row["object"] = msgspec.Raw(self.serialized.whole(resource, value))
         if not headers:
-            found["columnDefinitions"] = None
-        return msgspec.json.encode(found)
+            table["columnDefinitions"] = None
+        return msgspec.json.encode(table)
 
 
 def included(query: Query) -> str:
-    """What a Table's rows carry beside their cells. Raises ApiError 400."""
+    """Return `includeObject`: how much of its object each Table row includes. Raises ApiError 400."""
     include = query.get("includeObject") or "Metadata"
     if include not in ("None", "Metadata", "Object"):
         raise bad_request(
@@ -194,7 +198,7 @@ def included(query: Query) -> str:
 
 
 def joined(kind: str, api_version: str, listing: Listing, values: Sequence[bytes]) -> bytes:
-    """A list's document around its items' bytes."""
+    """Join encoded items into a list document."""
     metadata: dict[str, Any] = {"resourceVersion": str(listing.revision) if listing.revision else ""}
     if listing.continue_token:
         metadata["continue"] = listing.continue_token
@@ -215,7 +219,7 @@ def joined(kind: str, api_version: str, listing: Listing, values: Sequence[bytes
 
 
 def partial(value: bytes, representation: Representation, *, typed: bool = True) -> bytes:
-    """An object's metadata as a PartialObjectMetadata, without decoding it; `typed`: with kind and apiVersion."""
+    """Wrap an object's raw metadata in a PartialObjectMetadata. `typed` adds kind and apiVersion."""
     if not typed:
         return b'{"metadata":%b}' % bytes(_metadata.decode(value).metadata)
     return b'{"kind":"PartialObjectMetadata","apiVersion":"%b","metadata":%b}' % (
@@ -225,7 +229,7 @@ def partial(value: bytes, representation: Representation, *, typed: bool = True)
 
 
 def selection_of(target: Target, options: ListOptions) -> Selection:
-    """What a list or a watch asks for; a name in the path is a further condition. Raises ApiError 400."""
+    """Return the selectors of a list or watch. A name in the path becomes a field selector. Raises ApiError 400."""
     fields = options.fields
     if target.name:
         fields = ",".join(filter(None, (fields, f"metadata.name={target.name}")))

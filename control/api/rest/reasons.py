@@ -1,11 +1,11 @@
 """Why, changes, trace and undo over REST; the documents are the SDK's structs (`steersman.answers`, `traces`, `undoing`).
 
     GET  /why                 everything that is wrong
-    GET  /why/PATH            why an object is as it is; PATH is its own, as api/v1/namespaces/default/pods/web
+    GET  /why/PATH            explains the object at PATH, such as api/v1/namespaces/default/pods/web
     GET  /why?url=URL         what happens to a request through an Ingress or Gateway
-    GET  /changes             what people changed lately
-    GET  /trace/PATH|REVISION what a change led to
-    POST /undo/PATH|REVISION  take it back
+    GET  /changes             recent changes by users
+    GET  /trace/PATH|REVISION the effects of a change
+    POST /undo/PATH|REVISION  undoes a change
 
 Any authenticated user may ask; each object is read, and written, with the caller's own rights.
 """
@@ -30,53 +30,53 @@ METHODS: Final = {"why": "GET", "changes": "GET", "trace": "GET", "undo": "POST"
 
 
 def is_reason_path(path: str) -> bool:
-    """Whether a path is one of these."""
+    """Return whether a path is under /why, /changes, /trace or /undo."""
     return path.split("/", 2)[1] in METHODS
 
 
 class ReasonRoutes:
-    """Serves these paths."""
+    """Serves /why, /changes, /trace and /undo."""
 
     def __init__(self, handlers: Handlers, link: LeaderClient) -> None:
         self._handlers = handlers
         self._link = link
 
     async def answer(self, path: str, parameters: Query, caller: Caller) -> Response:
-        """Answer one request, whose method fits. Raises ApiError."""
-        what, _, rest = path.removeprefix("/").partition("/")
+        """Answer one request. The router has checked its method. Raises ApiError."""
+        endpoint, _, subpath = path.removeprefix("/").partition("/")
         handlers = self._handlers
-        if what == "changes":
+        if endpoint == "changes":
             changes = pb.ChangesRequest(
                 namespace=parameters.get("namespace", ""), limit=number(parameters, "limit") or 0
             )
             return _document((await handlers.changes(changes, caller)).json)
-        if what == "why" and not rest:
+        if endpoint == "why" and not subpath:
             question = pb.WhyRequest(
                 url=parameters.get("url", ""), namespace=parameters.get("namespace", ""), at=parameters.get("at", "")
             )
             return _document((await handlers.why(question, caller)).json)
-        if what == "why":
-            found = _place(rest)
+        if endpoint == "why":
+            info = _parse_object_path(subpath)
             question = pb.WhyRequest(
-                type=_type(found),
-                namespace=found.namespace,
-                name=found.name,
+                type=_type(info),
+                namespace=info.namespace,
+                name=info.name,
                 **{name: parameters.get(name, "") for name in ("at", "since", "client", "verb", "refusal")},
             )
             return _document((await handlers.why(question, caller)).json)
-        if rest.isdecimal():
-            change = pb.ChangeName(revision=int(rest))
+        if subpath.isdecimal():
+            change = pb.ChangeName(revision=int(subpath))
         else:
-            found = _place(rest)
-            change = pb.ChangeName(type=_type(found), namespace=found.namespace, name=found.name)
-        if what == "trace":
+            info = _parse_object_path(subpath)
+            change = pb.ChangeName(type=_type(info), namespace=info.namespace, name=info.name)
+        if endpoint == "trace":
             return _document((await handlers.trace(pb.TraceRequest(change=change), caller)).json)
 
         async def write(batch: pb.BatchRequest) -> pb.BatchResponse:
-            answer: pb.BatchResponse = await self._link.call(
+            response: pb.BatchResponse = await self._link.call(
                 "Objects", "Batch", batch, caller, handlers.batch, timeout(parameters)
             )
-            return answer
+            return response
 
         request = pb.UndoRequest(
             change=change,
@@ -87,17 +87,17 @@ class ReasonRoutes:
         return _document((await handlers.undo(request, caller, write, timeout(parameters))).json)
 
 
-def _place(rest: str) -> RequestInfo:
-    """The object that a path names. Raises ApiError."""
-    found = request_info(f"/{rest}")
-    if found is None or found.subresource or found.watch:
+def _parse_object_path(subpath: str) -> RequestInfo:
+    """Return the object that a path names. Raises ApiError."""
+    info = request_info(f"/{subpath}")
+    if info is None or info.subresource or info.watch:
         raise unknown_path()
-    return found
+    return info
 
 
-def _type(found: RequestInfo) -> pb.Type:
-    api_version = f"{found.group}/{found.version}" if found.group else found.version
-    return pb.Type(api_version=api_version, resource=found.plural)
+def _type(info: RequestInfo) -> pb.Type:
+    api_version = f"{info.group}/{info.version}" if info.group else info.version
+    return pb.Type(api_version=api_version, resource=info.plural)
 
 
 def _document(body: bytes) -> Response:

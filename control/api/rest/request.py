@@ -18,7 +18,7 @@ AUDIT_ID: Final = "Audit-Id"
 
 
 class Series(NamedTuple):
-    """What a request is counted under."""
+    """The metric labels of a request."""
 
     verb: str
     dry_run: str = ""
@@ -42,16 +42,16 @@ class Request:
     """One HTTP request and the state of its handling.
 
     Attributes:
-    method, target, headers: as they were sent; the target with its query.
-    connection: whose `certificate` (DER) and `transport` are the client's.
-    body: where it came with the headers; None: read it from `stream()`.
-
-    audit_id: its ID in the audit log, which is also sent to the client.
-    entry: its entry there; None: the policy wants none, or was not asked yet (`audited`).
-    caller: who really calls, before impersonation; None: not known yet.
-    series: what it is counted under; None: not known yet.
-    flow: whose share of the API it uses; None: it is not limited, or not known yet.
-    seat, seated: what it holds of that share, and since when; None: nothing.
+        method, target, headers: as the client sent them. The target includes the query.
+        connection: has the client's `certificate` (DER) and `transport`.
+        body: the body, or None if it must be read from `stream()`.
+        audit_id: the ID in the audit log, which is also sent to the client.
+        audited: whether the audit policy has been evaluated.
+        entry: the audit entry, if the policy asked for one.
+        caller: the authenticated caller before impersonation, once known.
+        series: the metric labels, once known.
+        flow: the request's flow, or None if the request is not limited or not classified yet.
+        seat, seated: the flow control seat that the request holds, if any, and when it was taken.
     """
 
     __slots__ = (
@@ -96,7 +96,7 @@ class Request:
         self.seated = 0.0
 
     def enter(self, flow: Flow) -> bool:
-        """Take a seat of the flow's, if one is free at once."""
+        """Take a seat in a flow without waiting. Return whether a seat was free."""
         self.flow = flow
         if not flow.enter():
             return False
@@ -110,10 +110,10 @@ class Request:
             seat.leave(self.seated)
 
     def stream(self) -> web.Request:
-        """The request as aiohttp has it, for bodies and responses that are sent piece by piece.
+        """Return the aiohttp request, which can stream the body and the response.
 
-        Raises LongRunningError where aiohttp does not have it yet: call it before anything is done for the
-        request.
+        Raises LongRunningError if aiohttp does not own the connection yet. The request is then handled again from the
+        start, so call this before any side effect.
         """
         if self._stream is None:
             raise LongRunningError

@@ -24,8 +24,8 @@ from steersman.errors import ApiError
 GZIP_ABOVE: Final = 128 << 10  # bytes: below, compressing takes longer than a fast network saves (Kubernetes' bound)
 GZIP_LEVEL: Final = 1  # Kubernetes' too: lists shrink to a tenth at 100 MB/s; better levels hold the loop up for longer
 WARNING_LIMIT: Final = 256  # characters per warning, if they do not all fit
-WARNINGS_LIMIT: Final = 4096  # characters of all: what proxies let through
-PERSONAL_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")
+WARNINGS_LIMIT: Final = 4096  # characters in all warnings together, which is as much as proxies allow
+INTERACTIVE_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")
 CACHE_CONTROL: Final = "no-cache, private"
 
 
@@ -58,7 +58,7 @@ class Response:
 
 
 def document(body: Any, status: int = 200, *, indent: bool = False) -> Response:
-    """A document of the server's own; indented where people read it as it is."""
+    """Return a JSON response. Set `indent` for documents that people read directly."""
     encoded = msgspec.json.encode(body)
     if indent:
         encoded = msgspec.json.format(encoded)
@@ -66,35 +66,35 @@ def document(body: Any, status: int = 200, *, indent: bool = False) -> Response:
 
 
 def of_error(error: ApiError, request: Request | None = None, query: Mapping[str, str] | None = None) -> Response:
-    """An error as Kubernetes' Status, in the representation that the request asks for.
+    """Return an error as Kubernetes' Status, in the representation that the request asks for.
 
     The server has already waited for whatever is unavailable: a leader, a node's session. `Retry-After` would have
     kubectl silently retry ten times, for more than a minute. Programs find the time in the Status.
     """
     status = error.to_document()
     if request is None:
-        answer = document(status, error.code)
-        answer.body += b"\n"
+        response = document(status, error.code)
+        response.body += b"\n"
     else:
         try:
             representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
         except ApiError:
             representation = PLAIN  # an error is sent even to a client that accepts no available representation
-        answer = of_status(request, query or {}, status, representation, error.code)
+        response = of_status(request, query or {}, status, representation, error.code)
     if error.retry_after and error.reason != "ServiceUnavailable":
-        answer.headers["Retry-After"] = str(error.retry_after)
-    return answer
+        response.headers["Retry-After"] = str(error.retry_after)
+    return response
 
 
 def of_status(
     request: Request, query: Mapping[str, str], status: Any, representation: Representation, code: int = 200
 ) -> Response:
-    """A Status; a line of its own, as Kubernetes sends it."""
+    """Return a Status response. In JSON it ends with a newline, as in Kubernetes."""
     whole = Representation(media=representation.media)
-    answer = of_bytes(request, query, msgspec.json.encode(status), whole, status=code)
-    if whole.media == JSON_TYPE and not answer.body.endswith(b"\n"):
-        answer.body += b"\n"
-    return answer
+    response = of_bytes(request, query, msgspec.json.encode(status), whole, status=code)
+    if whole.media == JSON_TYPE and not response.body.endswith(b"\n"):
+        response.body += b"\n"
+    return response
 
 
 def of_bytes(
@@ -106,7 +106,7 @@ def of_bytes(
     status: int = 200,
     warnings: Iterable[str] = (),
 ) -> Response:
-    """JSON bytes in the representation that the client wants."""
+    """Build a response from JSON bytes, converted to the requested media type."""
     headers: CIMultiDict[str] = CIMultiDict({"Content-Type": representation.media})
     if representation.media == YAML_TYPE:
         body = yaml.dump(msgspec.json.decode(body), Dumper=yaml.CSafeDumper, sort_keys=True).encode()
@@ -116,11 +116,11 @@ def of_bytes(
         body = msgspec.json.format(body, indent=2) + b"\n"
     if warnings:
         add_warnings(headers, warnings)
-    return _fitting(request, body, headers, status)
+    return _compressible(request, body, headers, status)
 
 
 def cached(request: Request, body: bytes, media: str, digest: str = "", *, forever: bool = False) -> Response:
-    """A document that clients keep: with a digest, so that they need not load it again; `forever`: it never changes."""
+    """Return a cacheable response, or 304 if the client already has `digest`. `forever` marks it as immutable."""
     headers: CIMultiDict[str] = CIMultiDict({"Content-Type": media, "Vary": "Accept-Encoding, Accept"})
     if digest:
         headers["ETag"] = f'"{digest}"'
@@ -128,11 +128,11 @@ def cached(request: Request, body: bytes, media: str, digest: str = "", *, forev
         headers["Cache-Control"] = "public, immutable, max-age=31536000"
     if digest and digest in request.headers.get("If-None-Match", ""):
         return Response(b"", headers, 304)
-    return _fitting(request, body, headers)
+    return _compressible(request, body, headers)
 
 
-def _fitting(request: Request, body: bytes, headers: CIMultiDict[str], status: int = 200) -> Response:
-    """An answer, compressed on its way out when it is long and the client accepts that."""
+def _compressible(request: Request, body: bytes, headers: CIMultiDict[str], status: int = 200) -> Response:
+    """Return a response that is marked for compression if it is long and the client accepts gzip."""
     if len(body) <= GZIP_ABOVE or "gzip" not in request.headers.get("Accept-Encoding", ""):
         return Response(body, headers, status)
     headers.setdefault("Vary", "Accept-Encoding")
@@ -140,22 +140,22 @@ def _fitting(request: Request, body: bytes, headers: CIMultiDict[str], status: i
 
 
 def is_pretty(request: Request, query: Mapping[str, str]) -> bool:
-    """Whether a person will read the answer."""
+    """Return whether a person will read the answer."""
     pretty = query.get("pretty")
     if pretty is not None:
         return pretty not in ("0", "false", "False")
-    return request.headers.get("User-Agent", "").startswith(PERSONAL_AGENTS)
+    return request.headers.get("User-Agent", "").startswith(INTERACTIVE_AGENTS)
 
 
 def add_warnings(headers: CIMultiDict[str], warnings: Iterable[str]) -> None:
-    """RFC 7234 warnings of code 299, bounded: whole while all of them have room, else each is cut short."""
+    """Add RFC 7234 warnings with code 299. If they exceed the total limit, truncate each and drop any excess."""
     texts = list(dict.fromkeys(warnings))
     if sum(map(len, texts)) > WARNINGS_LIMIT:
         texts = [text if len(text) <= WARNING_LIMIT else text[: WARNING_LIMIT - 1] + "…" for text in texts]
-    room = WARNINGS_LIMIT
+    remaining = WARNINGS_LIMIT
     for text in texts:
-        room -= len(text)
-        if room < 0:
+        remaining -= len(text)
+        if remaining < 0:
             return
         line = f'299 - "{_quoted(text)}"'
         if line not in headers.getall("Warning", ()):

@@ -1,10 +1,10 @@
 """Routes each REST request to the handler of its verb.
 
-    path → place (`target`) → kind (registry) → caller (authentication) → verb → answer
+    path → RequestInfo → caller (authentication) → kind (registry) → verb → response
 
 Whatever is raised becomes a Status: an ApiError as it is, anything else as an internal error whose traceback goes to
 the log. A request's path is parsed before authentication only to learn what is requested; an unknown path is a 404 to
-any caller that is let in.
+any authenticated caller.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("control.api")
 
 Stream = Callable[[web.Request, Target], Awaitable[web.StreamResponse]]
-Verbs = dict[str, tuple[str, Any]]  # method -> the verb's name and what carries it out
+Verbs = dict[str, tuple[str, Any]]  # HTTP method -> (verb, handler)
 TypedBody = tuple[str, bytes]  # content type and body
 Page = Callable[[], TypedBody | Awaitable[TypedBody]]  # serves a non-resource path
 CLIENT_CLOSED_REQUEST: Final = 499  # the status code counted for a request whose client disconnected
@@ -105,7 +105,7 @@ class Router:
         self._watches = WatchHandlers(handlers, self._reads, context.entropy)
         self._custom_metrics = custom_metrics
         self._image_routes = image_routes
-        self._page = ui.PageRoutes(handlers)
+        self._dashboard = ui.PageRoutes(handlers)
         self._discovery = Discovery(
             context.registry, aggregation, custom_metrics.kinds if custom_metrics is not None else dict
         )
@@ -114,21 +114,21 @@ class Router:
         self._aggregation = aggregation
         self._metrics = RequestMetrics(registry, context.registry)
         self._certificate_expiry = CertificateExpiry(registry, context.clock)
-        # Verbs by method: of a collection, of one object, of what is below it, and where a watch is asked for.
-        self._many: Verbs = {
+        # Verbs by HTTP method, for each type of path.
+        self._collection_verbs: Verbs = {
             "GET": ("list", self._reads.list),
             "POST": ("create", self._writes.create),
             "DELETE": ("deletecollection", self._writes.delete_collection),
         }
-        self._one: Verbs = {
+        self._object_verbs: Verbs = {
             "GET": ("get", self._reads.get),
             "PUT": ("update", self._writes.update),
             "PATCH": ("patch", self._writes.patch),
             "DELETE": ("delete", self._writes.delete),
         }
-        self._acted: Verbs = {**self._one, "POST": ("create", self._writes.create)}
-        self._watched: Verbs = {"GET": ("watch", self._watches.watch)}
-        self._followed: Verbs = {**self._many, **self._watched}
+        self._subresource_verbs: Verbs = {**self._object_verbs, "POST": ("create", self._writes.create)}
+        self._watch_verbs: Verbs = {"GET": ("watch", self._watches.watch)}
+        self._collection_watch_verbs: Verbs = {**self._collection_verbs, **self._watch_verbs}
         self._resources: dict[tuple[str, str, str], Resource] = {}
         self._generation = -1
 
@@ -141,25 +141,25 @@ class Router:
         self._audit.received(request)
         response: web.StreamResponse | Response
         try:
-            path, _, text = request.target.partition("?")
+            path, _, query_string = request.target.partition("?")
             if not path.startswith("/"):
                 raise bad_request("the request target must be a path")
-            found = request_info(path)
-            parameters = query.parse(text)
+            info = request_info(path)
+            parameters = query.parse(query_string)
             remote = self._aggregation.remote(path) if self._aggregation is not None else None
             if remote is not None and self._aggregation is not None:
-                response = await self._remote(request, path, found, remote, parameters)
+                response = await self._remote(request, path, info, remote, parameters)
             elif self._image_routes is not None and imagepaths.is_image_path(path):
                 response = await self._image(request, path, self._image_routes)
             elif is_reason_path(path):
                 response = await self._reason(request, path, parameters)
-            elif found is None:
+            elif info is None:
                 query.timeout(parameters)
-                response = await self._path(request, path, parameters)
-            elif self._custom_metrics is not None and self._custom_metrics.serves(found):
-                response = await self._custom_metric(request, found, parameters, self._custom_metrics)
+                response = await self._non_resource(request, path, parameters)
+            elif self._custom_metrics is not None and self._custom_metrics.serves(info):
+                response = await self._custom_metric(request, info, parameters, self._custom_metrics)
             else:
-                response = await self._resource(request, found, parameters)
+                response = await self._resource(request, info, parameters)
         except ApiError as error:
             problem = error
             self._audit.refused(request, verb)
@@ -203,69 +203,73 @@ class Router:
 
     # --- objects ---
 
-    async def _resource(self, request: Request, found: RequestInfo, parameters: Query) -> web.StreamResponse | Response:
+    async def _resource(self, request: Request, info: RequestInfo, parameters: Query) -> web.StreamResponse | Response:
         caller = await self._caller(request)
-        resource = self._find(found)
+        resource = self._find(info)
         if resource is None:
             raise unknown_path()
-        target = Target(resource, found.namespace, found.name, found.subresource, caller, found.path)
-        if found.namespace and not resource.namespaced:
+        target = Target(resource, info.namespace, info.name, info.subresource, caller, info.path)
+        if info.namespace and not resource.namespaced:
             raise unknown_path()
-        stream = self._streams.get(found.subresource) if found.subresource else None
-        if stream is not None and found.subresource in resource.subresources:
+        stream = self._streams.get(info.subresource) if info.subresource else None
+        if stream is not None and info.subresource in resource.subresources:
             http = request.stream()
             verb = METHODS.get(request.method, "other")
-            self._audit.begin(request, caller, verb, found)
-            self._metrics.begin(request, counting.of_resource(verb, found))
+            self._audit.begin(request, caller, verb, info)
+            self._metrics.begin(request, counting.of_resource(verb, info))
             return await stream(http, target)
-        verb, handler = self._verb(request, found, target, parameters)
+        verb, handler = self._verb(request, info, target, parameters)
         if verb == "watch":
             request.stream()
         else:
             query.timeout(parameters)  # an invalid timeout is refused even if the request is answered at once
-        self._audit.begin(request, caller, verb, found)
+        self._audit.begin(request, caller, verb, info)
         representation = representation_of(
             request.headers.get("Accept", ""),
             stream=verb == "watch",
-            protobuf=found.subresource == "scale" or protobuf.knows(resource.api_version, resource.kind),
+            protobuf=info.subresource == "scale" or protobuf.knows(resource.api_version, resource.kind),
         )
-        self._metrics.begin(request, counting.of_resource(verb, found, dry_run="dryRun" in parameters))
-        await self._take_seat(request, self._flows.of_resource(caller, verb, found))
+        self._metrics.begin(request, counting.of_resource(verb, info, dry_run="dryRun" in parameters))
+        await self._take_seat(request, self._flows.of_resource(caller, verb, info))
         work = handler(request, target, parameters, representation)
         response: web.StreamResponse | Response = await (guarded(work) if verb in ("get", "list") else work)
         if resource.deprecation and isinstance(response, Response):  # a watch has already sent the warning
             responses.add_warnings(response.headers, [resource.deprecation])
         return response
 
-    def _find(self, found: RequestInfo) -> Resource | None:
+    def _find(self, info: RequestInfo) -> Resource | None:
         registry = self._context.registry
         if self._generation != registry.generation:
             self._resources = {(r.group, r.version, r.plural): r for r in registry.resources}
             self._generation = registry.generation
-        return self._resources.get((found.group, found.version, found.plural))
+        return self._resources.get((info.group, info.version, info.plural))
 
-    def _verb(self, request: Request, found: RequestInfo, target: Target, parameters: Query) -> tuple[str, Any]:
-        """The verb's name and what carries it out. Raises ApiError 404, 405."""
+    def _verb(self, request: Request, info: RequestInfo, target: Target, parameters: Query) -> tuple[str, Any]:
+        """Return the request's verb and its handler. Raises ApiError 404, 405."""
         method, resource = request.method, target.resource
-        if found.subresource and found.subresource not in resource.subresources:
-            raise unknown_subresource(resource, found.name, found.subresource)
-        if not found.name:
-            verbs = self._followed if found.watch or query.flag(parameters, "watch") else self._many
-        elif found.watch:
-            verbs = self._watched
+        if info.subresource and info.subresource not in resource.subresources:
+            raise unknown_subresource(resource, info.name, info.subresource)
+        if not info.name:
+            verbs = (
+                self._collection_watch_verbs
+                if info.watch or query.flag(parameters, "watch")
+                else self._collection_verbs
+            )
+        elif info.watch:
+            verbs = self._watch_verbs
         else:
-            verbs = self._acted if found.subresource else self._one
-        known: Any = resource.verbs
-        if found.subresource and not found.watch:
-            known = SUBRESOURCE_VERBS.get(found.subresource, ("get",))
+            verbs = self._subresource_verbs if info.subresource else self._object_verbs
+        supported: Any = resource.verbs
+        if info.subresource and not info.watch:
+            supported = SUBRESOURCE_VERBS.get(info.subresource, ("get",))
         verb, handler = verbs.get(method, ("", None))
-        if handler is None or (verb not in known and resource.qualified):
-            raise NotAllowedError([name for name, (one, _) in verbs.items() if one in known])
-        if resource.namespaced and not found.namespace and (found.name or verb in ("create", "deletecollection")):
-            raise unknown_path() if found.name else NotAllowedError(["GET"])
+        if handler is None or (verb not in supported and resource.qualified):
+            raise NotAllowedError([name for name, (candidate, _) in verbs.items() if candidate in supported])
+        if resource.namespaced and not info.namespace and (info.name or verb in ("create", "deletecollection")):
+            raise unknown_path() if info.name else NotAllowedError(["GET"])
         return verb, handler
 
-    async def _caller(self, request: Request, *, anyone: bool = False) -> Caller:
+    async def _caller(self, request: Request, *, allow_anonymous: bool = False) -> Caller:
         """The caller, after impersonation. Raises ApiError 401 if required credentials are missing or invalid, or 403."""
         certificate = request.connection.certificate
         if certificate and is_of_another_site(request.method, request.target, request.headers):
@@ -276,7 +280,7 @@ class Router:
             )
         self._certificate_expiry.shown(certificate)
         caller = await self._authenticator.authenticate(certificate, request.headers)
-        if caller.is_anonymous and not anyone:
+        if caller.is_anonymous and not allow_anonymous:
             raise unauthorized()
         if self._revocations is not None and request.is_long_running:
             self._revocations.hold(request, caller, lambda _error: request.disconnect())
@@ -286,49 +290,49 @@ class Router:
         return impersonation.impersonated(self._context.authorizer, caller, request.headers.items())
 
     async def _remote(
-        self, request: Request, path: str, found: RequestInfo | None, spec: Mapping[str, Any], parameters: Query
+        self, request: Request, path: str, info: RequestInfo | None, spec: Mapping[str, Any], parameters: Query
     ) -> web.StreamResponse:
-        """Hand a request to the server that its group's APIService names, if the caller may. Raises ApiError."""
+        """Authorize a request and forward it to the server that its APIService names. Raises ApiError."""
         request.stream()
         assert self._aggregation is not None
         caller = await self._caller(request)
-        verb = remote_verb(request.method, found, watch=bool(query.flag(parameters, "watch")))
-        self._audit.begin(request, caller, verb, found)
-        if not is_plain(path) or (found is None and path.removeprefix("/openapi/v3").rstrip("/").count("/") > 3):
+        verb = remote_verb(request.method, info, watch=bool(query.flag(parameters, "watch")))
+        self._audit.begin(request, caller, verb, info)
+        if not is_plain(path) or (info is None and path.removeprefix("/openapi/v3").rstrip("/").count("/") > 3):
             # the other server might resolve it to a different path from the one that was authorised
             raise unknown_path()
         access = Access(verb, path=path)
-        if found is not None:
-            access = Access(verb, found.group, found.plural, found.namespace, found.name, found.subresource)
+        if info is not None:
+            access = Access(verb, info.group, info.plural, info.namespace, info.name, info.subresource)
         require(self._context.authorizer, caller, access)
-        if found is None:
+        if info is None:
             flow = self._flows.of_path(caller, verb, path)
         else:
-            lasting = verb == "watch" or "Upgrade" in request.headers or found.subresource in counting.STREAMS
-            flow = None if lasting else self._flows.of_resource(caller, verb, found)
+            long_running = verb == "watch" or "Upgrade" in request.headers or info.subresource in counting.STREAMS
+            flow = None if long_running else self._flows.of_resource(caller, verb, info)
         await self._take_seat(request, flow)
         return await self._aggregation.forward_request(request, spec, caller)
 
     async def _custom_metric(
-        self, request: Request, found: RequestInfo, parameters: Query, custom_metrics: CustomMetrics
+        self, request: Request, info: RequestInfo, parameters: Query, custom_metrics: CustomMetrics
     ) -> Response:
-        """Custom and external metrics. Raises ApiError."""
+        """Serve custom and external metrics. Raises ApiError."""
         caller = await self._caller(request)
-        verb = remote_verb(request.method, found, watch=bool(query.flag(parameters, "watch")))
-        self._audit.begin(request, caller, verb, found)
-        access = Access(verb, found.group, found.plural, found.namespace, found.name, found.subresource)
+        verb = remote_verb(request.method, info, watch=bool(query.flag(parameters, "watch")))
+        self._audit.begin(request, caller, verb, info)
+        access = Access(verb, info.group, info.plural, info.namespace, info.name, info.subresource)
         require(self._context.authorizer, caller, access)
         if verb not in ("get", "list"):
             raise NotAllowedError(["GET"])
-        custom_metrics.rule(found)  # only existing metrics are counted by name
-        self._metrics.begin(request, counting.of_resource(verb, found))
-        await self._take_seat(request, self._flows.of_resource(caller, verb, found))
-        body = msgspec.json.encode(await custom_metrics.answer(found, parameters))
+        custom_metrics.rule(info)  # only existing metrics are counted by name
+        self._metrics.begin(request, counting.of_resource(verb, info))
+        await self._take_seat(request, self._flows.of_resource(caller, verb, info))
+        body = msgspec.json.encode(await custom_metrics.answer(info, parameters))
         representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
         return responses.of_bytes(request, parameters, body, representation)
 
     async def _image(self, request: Request, path: str, routes: images.ImageRoutes) -> web.StreamResponse:
-        """The image registry, whose clients expect errors in their own format."""
+        """Serve the image registry, whose clients expect errors in their own format."""
         http = request.stream()
         verb = "get" if request.method == "HEAD" else request.method.lower()
         try:
@@ -342,7 +346,7 @@ class Router:
         return await routes.answer(http, path, caller)
 
     async def _reason(self, request: Request, path: str, parameters: Query) -> Response:
-        """Why, changes, trace and undo: open to any authenticated caller, with the same rights as elsewhere."""
+        """Serve why, changes, trace and undo to any authenticated caller. Each object needs its usual permissions."""
         caller = await self._caller(request)
         verb = request.method.lower()
         self._audit.begin(request, caller, verb)
@@ -353,24 +357,24 @@ class Router:
         await self._take_seat(request, self._flows.of_path(caller, verb, path))
         return await self._reasons.answer(path, parameters, caller)
 
-    # --- everything else ---
+    # --- non-resource paths ---
 
-    async def _path(self, request: Request, path: str, parameters: Query) -> Response:
+    async def _non_resource(self, request: Request, path: str, parameters: Query) -> Response:
         name = path.split("/", 2)[1]
-        anyone = f"/{name}" in PUBLIC_PATHS
-        caller = await self._caller(request, anyone=anyone)
+        allow_anonymous = f"/{name}" in PUBLIC_PATHS
+        caller = await self._caller(request, allow_anonymous=allow_anonymous)
         self._audit.begin(request, caller, request.method.lower())
         self._metrics.begin(request, counting.of_path(request.method, path))
         if request.method not in ("GET", "HEAD"):
             raise NotAllowedError(["GET"])
-        self._may(caller, path, anyone)
+        self._authorize_path(caller, path, allow_anonymous)
         await self._take_seat(request, self._flows.of_path(caller, request.method.lower(), path))
         if name in health.PATHS:
             return await health.answer(path, request.target.partition("?")[2], self._checks)
         if path in ("/version", "/version/"):
             return responses.document(self._version, indent=True)
         if name == "ui":
-            return await self._page.answer(request, path, parameters, caller)
+            return await self._dashboard.answer(request, path, parameters, caller)
         if path in self._documents:
             page = self._documents[path]()
             content_type, body = await page if isinstance(page, Awaitable) else page
@@ -390,12 +394,12 @@ class Router:
             body_or_none = self._discovery.document(path, aggregated, self._address)
             if body_or_none is not None:
                 representation = PLAIN if aggregated else representation_of(accept, protobuf=True)
-                answer = responses.of_bytes(request, parameters, body_or_none, representation)
+                response = responses.of_bytes(request, parameters, body_or_none, representation)
                 if aggregated:
-                    answer.headers["Content-Type"] = (
+                    response.headers["Content-Type"] = (
                         f"{JSON_TYPE};g=apidiscovery.k8s.io;v={aggregated};as=APIGroupDiscoveryList"
                     )
-                return answer
+                return response
         raise unknown_path()
 
     async def _openapi_document(self, request: Request, path: str, parameters: Query) -> Response:
@@ -408,19 +412,19 @@ class Router:
         if path in ("/openapi/v3", "/openapi/v3/"):
             remote = self._aggregation.documents if self._aggregation is not None else {}
             return responses.cached(request, openapi.with_remote(built.index, remote), JSON_TYPE)
-        found = built.v3.get(path.removeprefix("/openapi/v3/").rstrip("/"))
-        if found is None:
+        document = built.v3.get(path.removeprefix("/openapi/v3/").rstrip("/"))
+        if document is None:
             raise unknown_path()
-        body, digest = found
-        wanted = parameters.get("hash")
-        if wanted and wanted != digest:
+        body, digest = document
+        requested_digest = parameters.get("hash")
+        if requested_digest and requested_digest != digest:
             return Response(b"", CIMultiDict({"Location": f"{path}?hash={digest}"}), 301)
         openapi.media_v3(accept)
-        return responses.cached(request, body, JSON_TYPE, digest, forever=bool(wanted))
+        return responses.cached(request, body, JSON_TYPE, digest, forever=bool(requested_digest))
 
-    def _may(self, caller: Caller, path: str, anyone: bool) -> None:
+    def _authorize_path(self, caller: Caller, path: str, allow_anonymous: bool) -> None:
         """Authorize a non-resource request. Raises ApiError Forbidden unless the caller may read a path."""
-        if not anyone:
+        if not allow_anonymous:
             require(self._context.authorizer, caller, Access("get", "", "", path=path))
 
 
@@ -432,18 +436,18 @@ class NotAllowedError(ApiError):
         self.allowed = allowed
 
 
-def remote_verb(method: str, found: RequestInfo | None, *, watch: bool) -> str:
-    """The verb of a request to a server whose kinds are not known here."""
-    if found is None:
+def remote_verb(method: str, info: RequestInfo | None, *, watch: bool) -> str:
+    """Return the verb of a request to a server whose kinds are not known here."""
+    if info is None:
         return method.lower()
-    one = bool(found.name)
+    has_name = bool(info.name)
     match method:
         case "GET" | "HEAD":
-            return "watch" if found.watch or watch else "get" if one else "list"
+            return "watch" if info.watch or watch else "get" if has_name else "list"
         case "POST":
             return "create"
         case "PUT":
             return "update"
         case "DELETE":
-            return "delete" if one else "deletecollection"
+            return "delete" if has_name else "deletecollection"
     return method.lower()

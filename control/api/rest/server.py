@@ -68,7 +68,7 @@ class RestServer:
         host, _, port = self._address.rpartition(":")
         server = _Server(
             self._handle,
-            request_factory=_made,
+            request_factory=_create_request,
             handler_cancellation=True,  # a watch must not outlive its client
             access_log=None,
             keepalive_timeout=KEEPALIVE_S,
@@ -88,27 +88,31 @@ class RestServer:
                 connection, host.strip("[]") or None, int(port), ssl=self._tls, backlog=BACKLOG, reuse_address=True
             )
         except OSError as error:
-            why = "the port is in use" if error.errno == EADDRINUSE else error.strerror
-            raise ListenError(f"cannot listen on {self._address}: {why}") from None
+            reason = "the port is in use" if error.errno == EADDRINUSE else error.strerror
+            raise ListenError(f"cannot listen on {self._address}: {reason}") from None
         self._server = server
         self.port = self._listener.sockets[0].getsockname()[1]
 
     async def _handle(self, http: web.BaseRequest) -> web.StreamResponse:
         assert isinstance(http, _Streamed)
-        http.ours = Request(http.method, http.raw_path, http.headers, http.protocol, None, http)
-        answer = await self._router.handle(http.ours)
-        if not isinstance(answer, Response):
-            return answer
-        if answer.packs:
-            await answer.pack()
-        return answer.response()
+        http.router_request = Request(http.method, http.raw_path, http.headers, http.protocol, None, http)
+        response = await self._router.handle(http.router_request)
+        if not isinstance(response, Response):
+            return response
+        if response.packs:
+            await response.pack()
+        return response.response()
 
     async def stop(self) -> None:
-        """Finish what is under way and close."""
+        """Let the requests in flight finish, then close all connections."""
         if self._listener is not None:
             self._listener.close()
         await self._bridge.close()
-        under_way = [one.serving for one in self._ordinary if one.under_way and one.serving is not None]
+        under_way = [
+            connection.serving
+            for connection in self._ordinary
+            if connection.under_way and connection.serving is not None
+        ]
         for connection in tuple(self._ordinary):
             connection.finish()
         if under_way:
@@ -123,27 +127,27 @@ class RestServer:
 
 
 class _Streamed(web.Request):
-    """An aiohttp request that carries the router's view of the same request in `ours`."""
+    """An aiohttp request that carries the router's state for the same request."""
 
-    ATTRS = web.Request.ATTRS | {"ours"}
-    ours: Request | None = None
+    ATTRS = web.Request.ATTRS | {"router_request"}
+    router_request: Request | None = None
 
     async def _prepare_hook(self, response: web.StreamResponse) -> None:
-        if self.ours is not None:
-            self.ours.begins(response)
+        if self.router_request is not None:
+            self.router_request.begins(response)
 
 
-def _made(message: Any, payload: Any, protocol: Any, writer: Any, task: Any) -> web.Request:
+def _create_request(message: Any, payload: Any, protocol: Any, writer: Any, task: Any) -> web.Request:
     return _Streamed(message, payload, protocol, writer, task, protocol._loop, client_max_size=BODY_LIMIT)  # noqa: SLF001
 
 
 class _Handler(RequestHandler):
-    """A connection: it knows its certificate, and its malformed requests are answered in Kubernetes' way."""
+    """An aiohttp connection that keeps the client certificate, and answers malformed requests with a Status."""
 
     __slots__ = ("certificate",)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The TLS handshake is done: the client has presented its certificate, once for all its requests."""
+        """Remember the client certificate, which applies to all requests of the connection."""
         self.certificate = peer_certificate(transport)
         super().connection_made(transport)
 
@@ -169,7 +173,7 @@ class _Handler(RequestHandler):
 
 
 class _Server(web.Server):
-    """Makes our connections."""
+    """An aiohttp server whose connections use `_Handler`."""
 
     def __call__(self) -> RequestHandler:
         return _Handler(self, loop=self._loop, **self._kwargs)

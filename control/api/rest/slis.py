@@ -16,7 +16,7 @@ from control.api.rest.health import Checks
 
 
 class HealthMetrics:
-    """The page of one member."""
+    """Serves /metrics/slis for one member."""
 
     def __init__(self, checks: Checks) -> None:
         self._checks = {"healthz": checks.live, "livez": checks.live, "readyz": checks.ready}
@@ -24,20 +24,20 @@ class HealthMetrics:
 
     async def page(self) -> bytes:
         """Run all checks and report the results."""
-        well = GaugeMetricFamily(
+        passing = GaugeMetricFamily(
             "kubernetes_healthcheck", "Whether a health check passes (1) or not (0)", labels=("name", "type")
         )
         for kind, checks in self._checks.items():
             for name, check in checks.items():
                 passes = await check() is None
-                well.add_metric((name, kind), passes)
+                passing.add_metric((name, kind), passes)
                 self._outcomes[name, kind, "success" if passes else "error"] += 1
         total = CounterMetricFamily(
             "kubernetes_healthchecks", "Health checks by outcome", labels=("name", "type", "status")
         )
         for labels, count in self._outcomes.items():
             total.add_metric(labels, count)
-        return generate_latest(_Page((well, total)))
+        return generate_latest(_Page((passing, total)))
 
 
 class _Page(Collector):

@@ -1,12 +1,12 @@
 """The dashboard at /ui: its static files, and the few calls that it needs beyond the Kubernetes API.
 
-    /ui/             the files of `control/ui`, for anyone: they say nothing of the cluster
+    /ui/             the files of `control/ui`, for anyone: they contain no cluster data
     /ui/api/me       who the caller is
     /ui/api/moment   which revision was the newest at a point in time: `at`
-    /ui/api/history  what became of an object: `apiVersion`, `kind`, `namespace`, `name`, `limit`
+    /ui/api/history  an object's change history: `apiVersion`, `kind`, `namespace`, `name`, `limit`
 
-All else it reads from the API, with its user's certificate or token, so it shows what they may get and nothing more.
-These paths are the page's own: they change with it.
+The dashboard reads everything else from the API with its user's certificate or token, so the user's permissions apply.
+These paths are private to the dashboard, and change with it.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ _FILE: Final = re.compile(r"(?:[a-z-]+/)?[a-z-]+\.(html|css|js|svg)")
 
 
 class PageRoutes:
-    """Answers what the router has let in."""
+    """Serves the paths under /ui."""
 
     def __init__(self, handlers: Handlers) -> None:
         self._handlers = handlers
@@ -90,22 +90,22 @@ class PageRoutes:
         return MessageToDict(await self._handlers.moment(pb.MomentRequest(at=parameters.get("at", "")), caller))
 
     async def _history(self, parameters: Query, caller: Caller) -> Any:
-        wanted = pb.HistoryRequest(
+        request = pb.HistoryRequest(
             type=_type(parameters),
             namespace=parameters.get("namespace", ""),
             name=parameters.get("name", ""),
             limit=query.number(parameters, "limit") or 0,
         )
-        resource = self._handlers.context.resource(wanted.type)
+        resource = self._handlers.context.resource(request.type)
         try:
-            found = await self._handlers.history(wanted, caller)
+            history = await self._handlers.history(request, caller)
         except ApiError as error:
-            audit.note_read(caller, "get", resource, wanted.namespace, wanted.name, error)
+            audit.note_read(caller, "get", resource, request.namespace, request.name, error)
             raise
-        audit.note_read(caller, "get", resource, wanted.namespace, wanted.name)
-        for entry in found.entries:
+        audit.note_read(caller, "get", resource, request.namespace, request.name)
+        for entry in history.entries:
             entry.ClearField("object")  # it can be read at its revision
-        return MessageToDict(found)
+        return MessageToDict(history)
 
 
 def _type(parameters: Query) -> pb.Type:
@@ -113,14 +113,14 @@ def _type(parameters: Query) -> pb.Type:
 
 
 async def _file(request: Request, name: str) -> Response:
-    """A file of the page. Raises ApiError NotFound."""
-    known = _FILE.fullmatch(name)
-    if known is None:
+    """Serve a static file of the dashboard. Raises ApiError NotFound."""
+    match = _FILE.fullmatch(name)
+    if match is None:
         raise unknown_path()
     try:
         body = await asyncio.to_thread((FOLDER / name).read_bytes)
     except OSError:
         raise unknown_path() from None
-    answer = responses.cached(request, body, TYPES[known[1]], hashlib.sha256(body).hexdigest())
-    answer.headers.update(HEADERS)
-    return answer
+    response = responses.cached(request, body, TYPES[match[1]], hashlib.sha256(body).hexdigest())
+    response.headers.update(HEADERS)
+    return response

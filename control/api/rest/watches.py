@@ -1,15 +1,18 @@
-"""Watches over HTTP: events as JSON objects, one a line, in a chunked response that ends with the client, the time-out
-or an error. Browsers ask by WebSocket: then each event is a message. In protobuf each event follows its length.
+"""Watches over HTTP.
 
-What a watch begins with (KEP 3157): without a resourceVersion, or with 0, the present state as ADDED events; with
-sendInitialEvents also then a bookmark that says so; with a resourceVersion N, whatever happened after N. An error that
-comes before the first event is the response's status; a later one is an ERROR event, after which the response ends.
+Events are JSON lines in a chunked response, which ends on a disconnect, a timeout or an error. Browsers use a
+WebSocket, with one message for each event. In protobuf, each event is prefixed with its length.
 
-A slow client is waited for: while its connection takes no bytes nothing is read from the store for it. The store
-buffers its events up to a limit; then the watch ends with an ERROR event 410, and the client lists again. One that
-takes nothing for a long while is cut off.
+A watch with resourceVersion N starts with the changes after N. Without a resourceVersion, or with 0, it starts with the
+current state as ADDED events. With sendInitialEvents, a bookmark marks the end of these events (KEP 3157). An error
+before the first event becomes the response's status. A later error is sent as a final ERROR event.
 
-Watchers that ask for the same and have taken everything are sent the same bytes, straight to their connections (`SharedChunks`).
+While a slow client accepts no bytes, nothing is read from the store for it. The store buffers its events up to a limit.
+Then the watch ends with an ERROR event 410, and the client lists again. A client that reads nothing for `STALLED_S` is
+disconnected.
+
+Identical watches that have caught up share their encoded bytes, which are written directly to their connections
+(`SharedChunks`).
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ from steersman.errors import ApiError
 
 # For watches without a timeout: between this and twice as long, so that they do not all end together.
 MIN_TIMEOUT_S: Final = 1800.0
-STALLED_S: Final = 60.0  # a client that takes no byte for so long is gone
+STALLED_S: Final = 60.0  # a client that reads nothing for this long is disconnected
 CHUNK: Final = 256 << 10  # bytes of events written at once
 INITIAL_END: Final = "k8s.io/initial-events-end"
 
@@ -52,21 +55,21 @@ _TYPES: Final[dict[int, bytes]] = {ADDED: b"ADDED", MODIFIED: b"MODIFIED", DELET
 
 
 class WatchHandlers:
-    """The verb watch."""
+    """Serves watch requests."""
 
     def __init__(self, handlers: Handlers, reads: ReadHandlers, entropy: Entropy) -> None:
         self._handlers = handlers
         self._reads = reads
         self._entropy = entropy
-        self._shared = WeakValueDictionary[tuple[object, ...], SharedChunks]()  # by what is asked for
+        self._shared = WeakValueDictionary[tuple[object, ...], SharedChunks]()  # one for each set of identical watches
 
     async def watch(
         self, request: Request, target: Target, query: Query, representation: Representation
     ) -> web.StreamResponse:
-        """Follow the objects that match."""
+        """Stream the changes of the matching objects."""
         options = list_options(query, watch=True)
-        messages = requests_upgrade(request.stream(), "websocket")  # which are text messages
-        if messages:
+        is_websocket = requests_upgrade(request.stream(), "websocket")
+        if is_websocket:  # its messages are text, so protobuf is not available
             representation = negotiation.representation_of(request.headers.get("Accept", ""), stream=True)
         if representation.kind is negotiation.TABLE:
             included(query)  # refuse an unknown value before anything is sent
@@ -80,8 +83,8 @@ class WatchHandlers:
         try:
             async with aclosing(stream):
                 encoder = EventEncoder(target, representation, query, self._reads, options)
-                if messages:
-                    return await self._in_messages(request.stream(), options, stream, encoder)
+                if is_websocket:
+                    return await self._send_over_websocket(request.stream(), options, stream, encoder)
                 resource, connection = target.resource, request.stream()
                 chunked = connection.transport is not None and connection.version >= HttpVersion11
                 if chunked and resource.served_as_stored and representation.kind is not negotiation.TABLE:
@@ -113,10 +116,10 @@ class WatchHandlers:
         await response.write_eof()
         return response
 
-    async def _in_messages(
+    async def _send_over_websocket(
         self, request: web.Request, options: ListOptions, stream: WatchStream, encoder: EventEncoder
     ) -> web.StreamResponse:
-        websocket = await accept_websocket(request, tuple(subprotocols(request)))  # none of them changes anything
+        websocket = await accept_websocket(request, tuple(subprotocols(request)))  # the subprotocol has no effect
 
         async def write(data: bytes) -> None:
             for line in data.splitlines():
@@ -147,21 +150,21 @@ class WatchHandlers:
         except TimeoutError:
             pass
         except ApiError as error:
-            if error.reason != "ServiceUnavailable":  # a member that stops just ends: the client resumes at another
+            if error.reason != "ServiceUnavailable":  # on shutdown, the client resumes on another member
                 await write(encoder.event(b"ERROR", msgspec.json.encode(error.to_document())))
 
 
 def _line(kind: bytes, document: bytes) -> bytes:
-    """An event in JSON."""
+    """Encode an event as a JSON line."""
     return b'{"type":"%b","object":%b}\n' % (kind, document)
 
 
 class StalledError(Exception):
-    """The client has taken nothing for STALLED_S."""
+    """The client has read nothing for STALLED_S."""
 
 
 async def _write(request: web.Request, response: web.StreamResponse, data: bytes) -> None:
-    """Write, and wait while too much is on its way. Raises StalledError."""
+    """Write, and wait while the send buffer is full. Raises StalledError."""
     transport = request.transport
     if transport is None or not transport.get_write_buffer_size():
         await response.write(data)
@@ -177,7 +180,7 @@ async def _write(request: web.Request, response: web.StreamResponse, data: bytes
 
 
 class SharedChunks:
-    """Events as chunks of HTTP, selected and encoded once for all watchers that ask for the same."""
+    """Filters events and encodes them as HTTP chunks, once for all identical watches."""
 
     def __init__(self, selection: Selection, encoder: EventEncoder) -> None:
         self._selection = selection
@@ -186,7 +189,7 @@ class SharedChunks:
         self._chunk: bytes | None = None
 
     def send(self, transport: Any, events: Sequence[Event]) -> bool:
-        """Send the events of whole revisions; False when that takes waiting, because they are many or the client is slow."""
+        """Send the events of whole revisions without waiting. Return False if they are too large or the client is slow."""
         revisions = events[0].revision, events[-1].revision
         if revisions != self._revisions:
             self._revisions = revisions
@@ -211,7 +214,7 @@ class SharedChunks:
 
 
 class EventEncoder:
-    """Events as they are written for one client."""
+    """Encodes events in one client's representation."""
 
     def __init__(
         self, target: Target, representation: Representation, query: Query, reads: ReadHandlers, options: ListOptions
@@ -221,14 +224,14 @@ class EventEncoder:
         self._query = query
         self._reads = reads
         self._bookmarks = options.bookmarks
-        self._announce = bool(options.initial_events)
-        self._headed = False  # whether a Table with the columns' definitions was sent
+        self._marks_initial_end = bool(options.initial_events)
+        self._columns_sent = False  # whether a Table with the columns' definitions was sent
         in_protobuf = representation.media == PROTOBUF_TYPE
         self.content_type = f"{PROTOBUF_TYPE};stream=watch" if in_protobuf else JSON_TYPE
         self.event: Callable[[bytes, bytes], bytes] = protobuf.event if in_protobuf else _line
 
     def of(self, batch: Batch) -> Iterator[bytes]:
-        """The lines for a batch, in chunks."""
+        """Yield a batch's encoded events, in chunks."""
         portion: list[bytes] = []
         size = 0
         for change in batch.changes:
@@ -238,7 +241,7 @@ class EventEncoder:
             if size >= CHUNK:
                 yield b"".join(portion)
                 portion, size = [], 0
-        if batch.initial and self._announce:
+        if batch.initial and self._marks_initial_end:
             portion.append(self._bookmark(batch.revision, ended=True))
         elif not batch.changes and batch.initial is None and self._bookmarks:
             portion.append(self._bookmark(batch.revision))
@@ -248,7 +251,7 @@ class EventEncoder:
     def _object(self, change: Change) -> bytes:
         match self._representation.kind:
             case negotiation.TABLE:
-                headers, self._headed = not self._headed, True
+                headers, self._columns_sent = not self._columns_sent, True
                 return self._reads.table(
                     self._resource,
                     Listing((), change.revision),
@@ -262,7 +265,7 @@ class EventEncoder:
         return self._reads.serialized.whole(self._resource, change.value)
 
     def _bookmark(self, revision: int, *, ended: bool = False) -> bytes:
-        """A bookmark: the watch's progress, and whether the initial state is complete."""
+        """Encode a bookmark. `ended` marks the end of the initial events."""
         metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if ended:
             metadata["annotations"] = {INITIAL_END: "true"}
@@ -272,7 +275,7 @@ class EventEncoder:
             return self.event(b"BOOKMARK", self._reads.represent_one(resource, value, representation, self._query))
         listing = Listing((), revision)
         table = msgspec.json.decode(
-            self._reads.table(resource, listing, (), representation, self._query, headers=not self._headed)
+            self._reads.table(resource, listing, (), representation, self._query, headers=not self._columns_sent)
         )
         if ended:  # a Table has no annotations, so a row carries them
             row_object = msgspec.Raw(partial(value, representation))

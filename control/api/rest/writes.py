@@ -1,4 +1,4 @@
-"""POST, PUT, PATCH and DELETE: a path, a body and options become the request that gRPC would have delivered.
+"""Translates POST, PUT, PATCH and DELETE into the same request messages that gRPC delivers.
 
 The leader carries writes out; a member that does not lead forwards them (`forwarding`).
 """
@@ -47,7 +47,7 @@ RETURN_DELETED_OBJECT: Final = frozenset(
 
 
 class WriteHandlers:
-    """The writing verbs."""
+    """Serves create, update, patch and delete requests."""
 
     def __init__(self, handlers: Handlers, link: LeaderClient, reads: ReadHandlers) -> None:
         self._handlers = handlers
@@ -82,12 +82,12 @@ class WriteHandlers:
             def create(_request: Any, caller: Caller) -> Awaitable[pb.WriteResponse]:
                 return handlers.create_stored(data, resource, target.namespace, options, caller)
 
-            response = await self._lead("Create", message, target, query, create)
+            response = await self._call_leader("Create", message, target, query, create)
         elif resource.virtual and resource is not BINDINGS:
             response = await handlers.create(message(), target.caller)
         else:
-            response = await self._lead("Create", message(), target, query, handlers.create)
-        self._note(request, target, query, response)
+            response = await self._call_leader("Create", message(), target, query, handlers.create)
+        self._track_session(request, target, query, response)
         if target.subresource in STATUS_ANSWERED or target.resource is BINDINGS:
             return _with_warnings(
                 responses.of_status(request, query, _success(), representation, 201), response.warnings
@@ -108,8 +108,8 @@ class WriteHandlers:
             namespace=target.namespace,
             name=target.name,
         )
-        response = await self._lead("Update", message, target, query, self._handlers.update)
-        self._note(request, target, query, response)
+        response = await self._call_leader("Update", message, target, query, self._handlers.update)
+        self._track_session(request, target, query, response)
         return self._answer(request, target, query, representation, response, _status(response))
 
     async def patch(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
@@ -126,28 +126,28 @@ class WriteHandlers:
             options=options,
             force=bool(flag(query, "force")),
         )
-        response = await self._lead("Patch", message, target, query, self._handlers.patch)
-        self._note(request, target, query, response)
+        response = await self._call_leader("Patch", message, target, query, self._handlers.patch)
+        self._track_session(request, target, query, response)
         return self._answer(request, target, query, representation, response, _status(response))
 
     async def delete(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
-        """Delete an object, or begin to."""
+        """Delete an object, or mark it as being deleted."""
         delete_options = await self._delete_options(request, query)
         message = self._delete_request(request, target, query, delete_options)
         message.type.CopyFrom(type_of(target))
         message.namespace, message.name = target.namespace, target.name
         if target.subresource:
             raise ApiError("MethodNotAllowed", "the server does not allow this method on the requested resource")
-        response = await self._lead("Delete", message, target, query, self._handlers.delete)
+        response = await self._call_leader("Delete", message, target, query, self._handlers.delete)
         if not message.options.dry_run:
-            self._note(request, target, query, response)
+            self._track_session(request, target, query, response)
         if response.outcome == pb.WriteResponse.DELETED and target.resource.plural not in RETURN_DELETED_OBJECT:
             details: dict[str, Any] = {"name": target.name, "kind": target.resource.plural}
             if target.resource.group:
                 details["group"] = target.resource.group
             details["uid"] = response.object.uid
-            done = _success(details, str(response.object.revision))
-            return _with_warnings(responses.of_status(request, query, done, representation), response.warnings)
+            status = _success(details, str(response.object.revision))
+            return _with_warnings(responses.of_status(request, query, status, representation), response.warnings)
         # The status code shows that the object still exists only if the client asked for cascading deletion the old
         # way.
         waits = response.outcome == pb.WriteResponse.DELETING and delete_options.orphanDependents is False
@@ -156,7 +156,7 @@ class WriteHandlers:
     async def delete_collection(
         self, request: Request, target: Target, query: Query, representation: Representation
     ) -> Response:
-        """Delete what a list finds."""
+        """Delete the objects that match the list options."""
         options = list_options(query)
         selection_of(target, options)  # refuses what cannot be parsed
         message = pb.DeleteCollectionRequest(
@@ -170,16 +170,16 @@ class WriteHandlers:
             ),
             delete=self._delete_request(request, target, query, await self._delete_options(request, query)),
         )
-        found = await self._lead("DeleteCollection", message, target, query, self._handlers.delete_collection)
-        listing = Listing((), found.revision, found.continue_token, found.remaining)
+        deleted = await self._call_leader("DeleteCollection", message, target, query, self._handlers.delete_collection)
+        listing = Listing((), deleted.revision, deleted.continue_token, deleted.remaining)
         resource = target.resource
-        values = [bytes(value) for value in msgspec.json.decode(found.items or b"[]", type=list[msgspec.Raw])]
+        values = [bytes(value) for value in msgspec.json.decode(deleted.items or b"[]", type=list[msgspec.Raw])]
         if resource.serializer is not None:
             values = [resource.serializer.item(value) for value in values]
         body = joined(f"{resource.kind}List", resource.api_version, listing, values)
         return responses.of_bytes(request, query, body, representation)
 
-    def _lead(
+    def _call_leader(
         self,
         method: str,
         message: Message | Callable[[], Message],
@@ -189,13 +189,13 @@ class WriteHandlers:
     ) -> Awaitable[Any]:
         return self._link.call("Objects", method, message, target.caller, local, timeout(query))
 
-    def _note(self, request: Request, target: Target, query: Query, response: pb.WriteResponse) -> None:
+    def _track_session(self, request: Request, target: Target, query: Query, response: pb.WriteResponse) -> None:
         self._sessions.note(request.headers, target.caller, response, dry_run="dryRun" in query)
         if is_helm(_agent(request)) and "dryRun" not in query:
             self._helm.note(target.caller.user, response, self._clock.monotonic())
 
     def _options(self, request: Request, target: Target, query: Query, kind: str) -> pb.WriteOptions:
-        """Options of a write, not to be changed. Raises ApiError 422."""
+        """Return a write's options with its session's cause. Do not modify the result. Raises ApiError 422."""
         options = write_options(query, _agent(request), kind)
         if is_helm(_agent(request)):
             return self._helm.joined(target.caller.user, target.namespace, options, self._clock.monotonic())
@@ -217,7 +217,7 @@ class WriteHandlers:
         return responses.of_bytes(request, query, value, representation, status=status, warnings=response.warnings)
 
     async def _delete_options(self, request: Request, query: Query) -> _DeleteOptions:
-        """The options from the body if there is one, otherwise from the query. Raises ApiError."""
+        """Return the options from the body if there is one, otherwise from the query. Raises ApiError."""
         body = await bodies.read_object(request)
         if body:
             return _delete_options(body)
@@ -249,7 +249,7 @@ class WriteHandlers:
 
 class _Preconditions(msgspec.Struct):
     uid: str | None = None
-    resourceVersion: str | None = None  # noqa: N815 - as the document says it
+    resourceVersion: str | None = None  # noqa: N815 - the JSON field name
 
 
 class _DeleteOptions(msgspec.Struct):
@@ -266,16 +266,16 @@ class _DeleteOptions(msgspec.Struct):
 
 def _delete_options(body: bytes) -> _DeleteOptions:
     try:
-        found = msgspec.json.decode(body, type=_DeleteOptions)
+        options = msgspec.json.decode(body, type=_DeleteOptions)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise bad_request(f"the body is not a DeleteOptions: {error}") from None
-    if found.kind not in ("DeleteOptions", ""):
-        raise bad_request(f"the body is a {found.kind}, but a delete request expects DeleteOptions")
-    return found
+    if options.kind not in ("DeleteOptions", ""):
+        raise bad_request(f"the body is a {options.kind}, but a delete request expects DeleteOptions")
+    return options
 
 
 def type_of(target: Target) -> pb.Type:
-    """The kind that a request is for; not to be changed."""
+    """Return the type of a request's target. The message is shared, so do not modify it."""
     return _type(target.resource.api_version, target.resource.kind)
 
 
@@ -293,7 +293,7 @@ def _status(response: pb.WriteResponse) -> int:
 
 
 def _success(details: dict[str, Any] | None = None, revision: str = "") -> dict[str, Any]:
-    """A Status; `details` and `revision`: of what was deleted."""
+    """Build a Success Status. For a deletion, `details` and `revision` describe the deleted object."""
     status: dict[str, Any] = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success"}
     if revision:
         status["metadata"]["resourceVersion"] = revision
@@ -304,6 +304,6 @@ def _success(details: dict[str, Any] | None = None, revision: str = "") -> dict[
     return status
 
 
-def _with_warnings(answer: Response, warnings: Any) -> Response:
-    responses.add_warnings(answer.headers, warnings)
-    return answer
+def _with_warnings(response: Response, warnings: Any) -> Response:
+    responses.add_warnings(response.headers, warnings)
+    return response

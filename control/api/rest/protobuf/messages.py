@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-_PACKAGES: Final = {  # of groups; others have the group's name without .k8s.io
+_PACKAGES: Final = {  # by API group; the default is the group's name without .k8s.io
     "": "core",
     "custom.metrics.k8s.io": "custom_metrics",
     "external.metrics.k8s.io": "external_metrics",
@@ -32,9 +32,9 @@ Message = Mapping[int, Field]
 
 @cache
 def messages() -> Mapping[str, Message]:
-    """The fields of every message by number, in the order of the numbers."""
+    """Return the fields of every message by number, in the order of the numbers."""
     text = importlib.resources.files(__package__).joinpath("messages.txt").read_text()
-    found: dict[str, Message] = {}
+    by_name: dict[str, Message] = {}
     for line in text.splitlines():
         if line.startswith("#"):
             continue
@@ -43,15 +43,15 @@ def messages() -> Mapping[str, Message]:
         for row in filter(None, rows.strip().split(", ")):
             number, field, *many, kind = row.split(" ")
             fields[int(number)] = Field(field, kind, many[0] if many else "")
-        found[name] = dict(sorted(fields.items()))
+        by_name[name] = dict(sorted(fields.items()))
         if fields.get(1) == Field("metadata", "meta.v1.ObjectMeta"):
-            found[f"{name}List"] = {1: Field("metadata", "meta.v1.ListMeta"), 2: Field("items", name, "list")}
-    return found
+            by_name[f"{name}List"] = {1: Field("metadata", "meta.v1.ListMeta"), 2: Field("items", name, "list")}
+    return by_name
 
 
 @cache
 def message_of(api_version: str, kind: str) -> str | None:
-    """The name of a kind's message; None: it has none."""
+    """Return the name of a kind's message, or None if it has none."""
     group, _, version = api_version.rpartition("/")
     package = _PACKAGES.get(group, group.removesuffix(".k8s.io"))
     names = [f"{package}.{version}.{kind}"]
@@ -61,5 +61,5 @@ def message_of(api_version: str, kind: str) -> str | None:
 
 
 def knows(api_version: str, kind: str) -> bool:
-    """Whether objects of a kind can be encoded in protobuf."""
+    """Return whether objects of a kind can be encoded in protobuf."""
     return message_of(api_version, kind) is not None

@@ -42,21 +42,21 @@ class _Budget:
 
 
 def to_json(data: bytes) -> bytes:
-    """An encoded object as its JSON document.
+    """Convert a protobuf-encoded object to JSON.
 
     Raises:
-        ApiError: 400, it is not one; 415, it is of a kind that has no protobuf encoding.
+        ApiError: 400 if it is malformed, or 415 if its kind has no protobuf encoding.
     """
     if not data.startswith(MAGIC):
         raise bad_request('the body lacks the Kubernetes protobuf prefix ("k8s" and a zero byte)')
     try:
-        about, raw = {1: b"", 2: b""}, b""
+        type_meta, raw = {1: b"", 2: b""}, b""
         for number, value in fields(data[len(MAGIC) :]):
             if number == 1:
-                about.update((n, _bytes(v)) for n, v in fields(_bytes(value)))
+                type_meta.update((n, _bytes(v)) for n, v in fields(_bytes(value)))
             elif number == 2:
                 raw = _bytes(value)
-        api_version, kind = about[1].decode(), about[2].decode()
+        api_version, kind = type_meta[1].decode(), type_meta[2].decode()
         name = message_of(api_version, kind)
         if name is None:
             message = f'protobuf is not supported for kind "{kind}" in version "{api_version}": send JSON'
@@ -66,51 +66,51 @@ def to_json(data: bytes) -> bytes:
         raise bad_request(f"the body is not a protobuf-encoded object: {error}") from None
 
 
-def _message(name: str, data: bytes, room: _Budget) -> dict[str, Any]:
-    if not room.levels:
+def _message(name: str, data: bytes, budget: _Budget) -> dict[str, Any]:
+    if not budget.levels:
         raise MalformedError("the message is nested too deeply")
-    room.levels -= 1
-    known = messages()[name]
+    budget.levels -= 1
+    message_fields = messages()[name]
     document: dict[str, Any] = {}
     for number, raw in fields(data):
-        room.fields -= 1
-        if room.fields < 0:
+        budget.fields -= 1
+        if budget.fields < 0:
             raise too_many_values()
-        field = known.get(number)
+        field = message_fields.get(number)
         if field is None:
             continue
         if field.many == "list":
-            document.setdefault(field.name, []).append(_value(field.type, raw, room))
+            document.setdefault(field.name, []).append(_value(field.type, raw, budget))
         elif field.many == "map":
-            key, value = _entry(field.type, raw, room)
+            key, value = _entry(field.type, raw, budget)
             document.setdefault(field.name, {})[key] = value
         elif field.name == "-":
-            document.update(_message(field.type, _bytes(raw), room))
+            document.update(_message(field.type, _bytes(raw), budget))
         else:
-            value = _value(field.type, raw, room)
+            value = _value(field.type, raw, budget)
             if value is not None and (value or value in ({}, []) or _is_pointer(name, field)):
                 document[field.name] = value
-    room.levels += 1
+    budget.levels += 1
     return document
 
 
 @cache
 def _is_pointer(message: str, field: Field) -> bool:
-    """Whether an empty string, a zero or false was meant."""
+    """Return whether a field is a pointer in Go, so that an empty string, zero or false is an explicit value."""
     if message in _OPTIONS:
         return True
     kind = {"int": "integer", "bool": "boolean", "double": "number"}.get(field.type, field.type)
     return emptiness(message, field.name, kind, required=False)[0] is Emptiness.KEPT
 
 
-def _entry(kind: str, raw: int | bytes, room: _Budget) -> tuple[str, Any]:
+def _entry(kind: str, raw: int | bytes, budget: _Budget) -> tuple[str, Any]:
     key, value = "", _absent(kind)
     for number, part in fields(_bytes(raw)):
         if number == 1:
             key = _bytes(part).decode()
         elif number == 2:
             value = part
-    return key, _value(kind, value, room)
+    return key, _value(kind, value, budget)
 
 
 def _absent(kind: str) -> int | bytes:
@@ -118,15 +118,15 @@ def _absent(kind: str) -> int | bytes:
     return 0 if kind in ("int", "bool") else b""
 
 
-def _value(kind: str, raw: int | bytes, room: _Budget) -> Any:
+def _value(kind: str, raw: int | bytes, budget: _Budget) -> Any:
     if kind in _READERS:
         return _READERS[kind](raw)
     if kind in _SCHEMAS:
-        return _schema(_SCHEMAS[kind], _bytes(raw), room)
-    return _message(kind, _bytes(raw), room)
+        return _schema(_SCHEMAS[kind], _bytes(raw), budget)
+    return _message(kind, _bytes(raw), budget)
 
 
-# --- types that are something else in JSON ------------------------------------------------------------------------------
+# --- types with a special JSON form ---
 
 
 def _bytes(raw: int | bytes) -> bytes:
@@ -186,10 +186,10 @@ def _int_or_string(raw: int | bytes) -> int | str:
 
 
 def _json(raw: int | bytes) -> Any:
-    """A message whose first field holds JSON: RawExtension, FieldsV1."""
-    held = next((_bytes(value) for number, value in fields(_bytes(raw)) if number == 1), b"")
+    """Decode a message whose first field holds JSON: RawExtension, FieldsV1."""
+    encoded = next((_bytes(value) for number, value in fields(_bytes(raw)) if number == 1), b"")
     try:
-        return msgspec.json.decode(held) if held else None
+        return msgspec.json.decode(encoded) if encoded else None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedError(f"invalid embedded JSON: {error}") from None
 
@@ -198,17 +198,17 @@ def _names(raw: int | bytes) -> list[str]:
     return [_bytes(value).decode() for number, value in fields(_bytes(raw)) if number == 1]
 
 
-def _schema(alternative: str, data: bytes, room: _Budget) -> Any:
-    """A JSON schema field that holds either a schema or something else: a boolean, schemas, names."""
+def _schema(alternative: str, data: bytes, budget: _Budget) -> Any:
+    """Decode a JSON schema field that holds either a schema or something else: a boolean, schemas, names."""
     schema: Any = None
     others: list[Any] = []
     for number, raw in fields(data):
         if alternative == "bool" and number == 1:
             others = [bool(_int(raw))]
         elif number == (2 if alternative == "bool" else 1):
-            schema = _message(SCHEMA, _bytes(raw), room)
+            schema = _message(SCHEMA, _bytes(raw), budget)
         elif number == 2:
-            others.append(_value(alternative, raw, room))
+            others.append(_value(alternative, raw, budget))
     if alternative == "bool":
         return schema if schema is not None else others == [True]
     return others or schema

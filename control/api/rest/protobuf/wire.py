@@ -10,56 +10,56 @@ class MalformedError(ValueError):
 
 
 def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
-    """Number and value of each field: an integer, or the bytes of whatever has a length. Raises MalformedError."""
-    at, end = 0, len(data)
-    while at < end:
-        tag, at = _read_varint(data, at)
-        number, wire = tag >> 3, tag & 7
-        if wire == 0:
-            value, at = _read_varint(data, at)
+    """Yield each field's number and value. Length-delimited values are bytes. Raises MalformedError."""
+    offset, end = 0, len(data)
+    while offset < end:
+        tag, offset = _read_varint(data, offset)
+        number, wire_type = tag >> 3, tag & 7
+        if wire_type == 0:
+            value, offset = _read_varint(data, offset)
             yield number, value
-        elif wire == 2:
-            length, at = _read_varint(data, at)
-            if at + length > end:
+        elif wire_type == 2:
+            length, offset = _read_varint(data, offset)
+            if offset + length > end:
                 raise MalformedError("the message is truncated")
-            yield number, data[at : at + length]
-            at += length
-        elif wire in (1, 5):
-            width = 8 if wire == 1 else 4
-            if at + width > end:
+            yield number, data[offset : offset + length]
+            offset += length
+        elif wire_type in (1, 5):
+            width = 8 if wire_type == 1 else 4
+            if offset + width > end:
                 raise MalformedError("the message is truncated")
-            yield number, int.from_bytes(data[at : at + width], "little")
-            at += width
+            yield number, int.from_bytes(data[offset : offset + width], "little")
+            offset += width
         else:
-            raise MalformedError(f"unsupported wire type {wire} at byte {at}")
+            raise MalformedError(f"unsupported wire type {wire_type} at byte {offset}")
 
 
-def _read_varint(data: bytes, at: int) -> tuple[int, int]:
+def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
     value = shift = 0
     while shift < 64:
-        if at >= len(data):
+        if offset >= len(data):
             raise MalformedError("the message is truncated")
-        byte = data[at]
-        at += 1
+        byte = data[offset]
+        offset += 1
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return value & ((1 << 64) - 1), at
+            return value & ((1 << 64) - 1), offset
         shift += 7
     raise MalformedError("a varint is longer than 64 bits")
 
 
 def integer(number: int, value: int) -> bytes:
-    """A field that holds an integer or a boolean."""
+    """Encode a field that holds an integer or a boolean."""
     return _varint(number << 3) + _varint(value & ((1 << 64) - 1))
 
 
 def double(number: int, value: bytes) -> bytes:
-    """A field that holds eight bytes."""
+    """Encode a field that holds eight bytes."""
     return _varint(number << 3 | 1) + value
 
 
 def block(number: int, value: bytes) -> bytes:
-    """A field that holds a string, bytes or a message."""
+    """Encode a field that holds a string, bytes or a message."""
     return _varint(number << 3 | 2) + _varint(len(value)) + value
 
 

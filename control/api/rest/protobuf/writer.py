@@ -25,19 +25,19 @@ _SECOND: Final = 1_000_000_000  # nanoseconds
 
 
 def from_json(document: bytes) -> bytes:
-    """An object, or a list of objects, encoded. Raises ApiError 406: it is of a kind that has no protobuf encoding."""
+    """Encode an object or a list. Raises ApiError 406 if its kind has no protobuf encoding."""
     value = msgspec.json.decode(document)
     api_version, kind = value.get("apiVersion", ""), value.get("kind", "")
     name = message_of(api_version, kind)
     if name is None:
         message = f'protobuf is not supported for kind "{kind}" in version "{api_version}": accept application/json'
         raise ApiError("NotAcceptable", message)
-    about = block(1, api_version.encode()) + block(2, kind.encode())
-    return MAGIC + block(1, about) + block(2, _message(name, value))
+    type_meta = block(1, api_version.encode()) + block(2, kind.encode())
+    return MAGIC + block(1, type_meta) + block(2, _message(name, value))
 
 
 def event(kind: bytes, document: bytes) -> bytes:
-    """A watch event, prefixed with its length."""
+    """Encode a watch event, prefixed with its length."""
     event = block(1, kind) + block(2, block(1, from_json(document)))
     return struct.pack(">I", len(event)) + event
 
@@ -54,9 +54,9 @@ def _message(name: str, document: Mapping[str, Any]) -> bytes:
         if value is None:
             continue
         if field.many == "list":
-            out += [_field(number, field.type, one) for one in value]
+            out += [_field(number, field.type, item) for item in value]
         elif field.many == "map":
-            out += [block(number, block(1, key.encode()) + _field(2, field.type, one)) for key, one in value.items()]
+            out += [block(number, block(1, key.encode()) + _field(2, field.type, item)) for key, item in value.items()]
         else:
             out.append(_field(number, field.type, value))
     return b"".join(out)
@@ -92,7 +92,7 @@ def _schema_or_bool(value: Any) -> bytes:
 
 def _schema_or_list(value: Any) -> bytes:
     if isinstance(value, list):
-        return b"".join(block(2, _message(SCHEMA, one)) for one in value)
+        return b"".join(block(2, _message(SCHEMA, item)) for item in value)
     return block(1, _message(SCHEMA, value))
 
 
