@@ -1,1 +1,1 @@
-"""Read-only answers from the log: the past of objects, and why they are as they are."""
+"""Read-only queries on the store: object history, explanations, undo plans and state metrics."""

@@ -1,8 +1,8 @@
 """Groups writes into changes: the writes of one command, and all the writes that they caused.
 
-`steer` names the first write of a command as the cause of its others, and the API does so for kubectl, which sends its
-session ID in a header. So a change is known by the revision of its first write, and any write leads back to the change
-that it came from.
+`steer` records the first write of a command as the cause of its other writes. The API does the same for kubectl, which
+sends its session ID in a header. A change is therefore identified by the revision of its first write, and following the
+causes of a write leads back to its change.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MAX_CHAIN_LENGTH: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """The writes of one command, in their order. `revision` and `time` are the first one's."""
+    """The writes of one command, oldest first. `revision` and `time` are those of the first write."""
 
     revision: int
     actor: str
@@ -34,90 +34,90 @@ class Change:
 
 
 def begin(view: View, revision: int) -> Written | None:
-    """The first write of the change that a write belongs to, or came from; None: that is forgotten, or no person made it."""
-    found = view.written(revision)
+    """Return the first write of the change that caused a revision. None if it was compacted, or no user caused it."""
+    write = view.written(revision)
     for _ in range(MAX_CHAIN_LENGTH):
-        if found is None:
+        if write is None:
             return None
-        above = view.written(found.cause.revision) if 0 < found.cause.revision < found.revision else None
-        if is_person(found.cause.actor) and (above is None or above.cause.actor != found.cause.actor):
-            return found
-        found = above
+        parent = view.written(write.cause.revision) if 0 < write.cause.revision < write.revision else None
+        if is_person(write.cause.actor) and (parent is None or parent.cause.actor != write.cause.actor):
+            return write
+        write = parent
     return None
 
 
 def change(view: View, revision: int) -> Change | None:
-    """The change that a write belongs to, or came from."""
+    """Return the change that contains or caused a revision."""
     first = begin(view, revision)
     if first is None:
         return None
     writes = [first]
     cause = Cause(first.revision, first.cause.actor)
-    writes += view.search(first.revision, lambda _, found: found == cause)
+    writes += view.search(first.revision, lambda _, other: other == cause)
     return Change(first.revision, first.cause.actor, first.time, tuple(writes))
 
 
-def is_visible(view: View, of: Change, revision: int) -> bool:
+def is_visible(view: View, user_change: Change, revision: int) -> bool:
     """Whether the caller may read an object that a change wrote, or that one of its later revisions wrote."""
-    writes = filter(None, (view.written(revision), *of.writes))
+    writes = filter(None, (view.written(revision), *user_change.writes))
     places = (view.place_of(key) for write in writes for key in write.keys)
     return any(view.writes(*place) for place in places if place is not None)
 
 
-def consequences(view: View, of: Change) -> Iterator[Written]:
-    """All writes that a change led to, itself included, in their order."""
-    known = {one.revision for one in of.writes}
+def consequences(view: View, user_change: Change) -> Iterator[Written]:
+    """Yield a change's own writes and all writes that they caused, oldest first."""
+    caused = {write.revision for write in user_change.writes}
 
     def belongs(revision: int, cause: Cause) -> bool:
-        if cause.revision in known:
-            known.add(revision)
-        return revision in known
+        if cause.revision in caused:
+            caused.add(revision)
+        return revision in caused
 
-    yield of.writes[0]
-    yield from view.search(of.revision, belongs)
+    yield user_change.writes[0]
+    yield from view.search(user_change.revision, belongs)
 
 
-def recent(view: View, most: int, namespace: str = "") -> list[Finding]:
-    """The newest changes that people made, the newest first, each with its other writes below it."""
-    begun: dict[int, tuple[str, list[int]]] = {}  # by a change's first revision: whose it is, and all its revisions
+def recent(view: View, limit: int, namespace: str = "") -> list[Finding]:
+    """Return users' latest changes, newest first. Each change has its further writes as nested findings."""
+    by_first_revision: dict[int, tuple[str, list[int]]] = {}  # first revision -> actor, and all revisions of the change
 
-    def note(revision: int, cause: Cause) -> bool:
-        """Select no revision: there may be thousands, of which few are read."""
+    def collect(revision: int, cause: Cause) -> bool:
+        """Record a user's write. Always return False, so that the search does not load thousands of revisions."""
         if revision <= view.revision and is_person(cause.actor):
-            first = begun.get(cause.revision)
+            first = by_first_revision.get(cause.revision)
             if first is not None and first[0] == cause.actor:
                 first[1].append(revision)
             else:
-                begun[revision] = cause.actor, [revision]
+                by_first_revision[revision] = cause.actor, [revision]
         return False
 
-    list(view.search(max(view.revision - RECENT, 0), note))
+    list(view.search(max(view.revision - RECENT, 0), collect))
     changes: list[Finding] = []
-    while begun and len(changes) < most:
-        _, (_, revisions) = begun.popitem()
-        writes = [one for one in map(view.written, revisions) if one is not None]
-        deeds = [deed for one in writes if (deed := finding_of(view, one, namespace)) is not None]
-        if deeds:
+    while by_first_revision and len(changes) < limit:
+        _, (_, revisions) = by_first_revision.popitem()
+        writes = [write for write in map(view.written, revisions) if write is not None]
+        actions = [action for write in writes if (action := finding_of(view, write, namespace)) is not None]
+        if actions:
             changes.append(
                 Finding(
-                    text=deeds[0].text,
-                    object=deeds[0].object,
+                    text=actions[0].text,
+                    object=actions[0].object,
                     time=rfc3339(writes[0].time),
                     revision=writes[0].revision,
-                    findings=tuple(deeds[1:]),
+                    findings=tuple(actions[1:]),
                 )
             )
     return changes
 
 
 def finding_of(view: View, write: Written, namespace: str = "") -> Finding | None:
-    """What a write did, if it is of a namespace (empty: of any) and the caller may know."""
+    """Describe a write, if the caller may read its object and the object is in `namespace` ("" for any)."""
     for key in write.keys:
         place = view.place_of(key)
         if place is None or (namespace and place[1] != namespace) or place[0].kind in ("Event", "Lease"):
             continue
         writes = view.writes(*place)
-        number = next((at for at, one in enumerate(writes) if one.kv.mod_revision == write.revision), None)
-        if number is not None:
-            return finding(*place, writes, number)
+        index = next((position for position, past in enumerate(writes) if past.kv.mod_revision == write.revision), None)
+        if index is not None:
+            return finding(*place, writes, index)
     return None

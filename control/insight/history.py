@@ -1,9 +1,8 @@
-"""The history of one object: each of its writes with when, who, what led to it, and which fields it changed.
+"""Builds an object's history: the time, author, causes and changed fields of each write.
 
-Everything is read from the store's versions; nothing is kept for it. A write names the revision that its author had
-observed (`Cause.revision`); following those links from write to write gives the chain from, say, a container's start
-back to the `apply` that a person began with. The chain ends at a write that observed nothing, or where history was
-forgotten.
+The history is read from the store's versions, and needs no storage of its own. Each write records the revision that its
+author had observed (`Cause.revision`). These links form a chain, for example from a container's start back to a user's
+`apply`. The chain ends at a write without a cause, or at a compacted revision.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from control.store.history import History, PastWrite
 from control.store.interface import Cause, CompactedError
 from steersman.changes import Change, changes
 
-CHAIN_LIMIT: Final = 16  # links shown: apply, deployment, replica set, scheduler and agent are five
+CHAIN_LIMIT: Final = 16  # a typical chain has five links: apply, Deployment, ReplicaSet, scheduler and agent
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +36,8 @@ class Entry:
 
     Attributes:
         kind: ADDED, MODIFIED or DELETED.
-        document: the object after the write; of DELETED its last state, None when that is forgotten.
-        changes: of MODIFIED; empty when `before_forgotten`.
+        document: the object after the write. For DELETED, its last state, or None if that was compacted.
+        changes: the changed fields, for MODIFIED. Empty if the previous version was compacted (`before_forgotten`).
     """
 
     write: PastWrite
@@ -50,34 +49,34 @@ class Entry:
 
 
 def entries(history: History, key: str, limit: int = 0, since: int = 0) -> tuple[list[Entry], bool]:
-    """A key's writes, newest first, at most `limit` (0: all that is kept), and whether older ones follow.
+    """Return up to `limit` writes of a key (0 for all), newest first, and whether older writes exist.
 
     Writes before the revision `since` are left out.
     """
     writes = [write for write in history.of(key, limit + 1 if limit else 0) if write.kv.mod_revision >= since]
-    found = []
-    for number, write in enumerate(writes[:limit] if limit else writes):
-        before = writes[number + 1] if number + 1 < len(writes) else None
-        found.append(_entry(history, write, before))
-    return found, bool(limit) and len(writes) > limit
+    result = []
+    for index, write in enumerate(writes[:limit] if limit else writes):
+        before = writes[index + 1] if index + 1 < len(writes) else None
+        result.append(_entry(history, write, before))
+    return result, bool(limit) and len(writes) > limit
 
 
 def _entry(history: History, write: PastWrite, before: PastWrite | None) -> Entry:
     links = chain(history, write.cause)
-    known = before is not None and not before.deleted
+    has_previous = before is not None and not before.deleted
     if write.deleted:
-        last = write.kv.value or (before.kv.value if before is not None and known else b"")
+        last = write.kv.value or (before.kv.value if before is not None and has_previous else b"")
         return Entry(write, "DELETED", last or None, links, (), before_forgotten=False)
     if write.kv.create_revision == write.kv.mod_revision:
         return Entry(write, "ADDED", write.kv.value, links, (), before_forgotten=False)
-    if before is None or not known:
+    if before is None or not has_previous:
         return Entry(write, "MODIFIED", write.kv.value, links, (), before_forgotten=True)
     differences = changes(_document(before.kv.value), _document(write.kv.value))
     return Entry(write, "MODIFIED", write.kv.value, links, tuple(differences), before_forgotten=False)
 
 
 def chain(history: History, cause: Cause) -> tuple[Link, ...]:
-    """What led to a write with this cause, nearest first."""
+    """Return the writes that led to a write with this cause, newest first."""
     links: list[Link] = []
     revision = cause.revision
     while revision and len(links) < CHAIN_LIMIT:
@@ -86,7 +85,7 @@ def chain(history: History, cause: Cause) -> tuple[Link, ...]:
         except (CompactedError, KeyError):
             break
         links.append(Link(revision, earlier.actor, time))
-        if earlier.revision >= revision:  # a cause comes before its effect; a link that says otherwise is not followed
+        if earlier.revision >= revision:  # an invalid link, because a cause must precede its effect
             break
         revision = earlier.revision
     return tuple(links)
@@ -97,7 +96,7 @@ def _document(value: bytes) -> dict[str, Any]:
 
 
 def as_strings(differences: Sequence[Change]) -> list[tuple[str, str, str]]:
-    """Path, before and after of each change, values as JSON, "" for none."""
+    """Return the path, old value and new value of each change. Values are JSON, or "" if absent."""
     return [(change.path, _json(change.before), _json(change.after)) for change in differences]
 
 

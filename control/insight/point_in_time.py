@@ -1,8 +1,7 @@
-"""Points in time as people write them, and the revisions that were the newest then.
+"""Parses a point in time, and resolves it to the revision that was current then.
 
-A point in time is a revision (`1234`), a time (`2026-01-31T12:00:00Z`) or how long ago (`90s`, `10m`, `1h30m`, `2d`).
-Times are compared with those that the log's entries carry, which are the proposing members' clocks and never run
-backwards.
+A point in time is a revision (`1234`), a timestamp (`2026-01-31T12:00:00Z`) or an age (`90s`, `10m`, `1h30m`, `2d`).
+Times are compared with the timestamps of log entries, which come from the proposing members' clocks and never decrease.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from steersman.clock import parse_time, rfc3339_micro
 
 _AGE = re.compile(r"(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s)?")
 _UNITS_S: Final = (86400, 3600, 60, 1)
-SKEW_S: Final = 1.0  # a client's clock may be so far ahead before its "now" counts as the future
+SKEW_S: Final = 1.0  # how far a client's clock may be ahead before its "now" is rejected as the future
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,9 +25,9 @@ class PointInTime:
     """A point in time, resolved to a revision.
 
     Attributes:
-    revision: the newest at that time.
-    text: stands for the same state however late it is resolved again.
-    time: the time; for a revision, when it was written, None when that is not known.
+        revision: the newest revision at that time.
+        text: an absolute form, which always resolves to the same state.
+        time: the requested time, or the time of the requested revision. None if it is unknown.
     """
 
     revision: int
@@ -37,11 +36,11 @@ class PointInTime:
 
 
 class TooEarlyError(Exception):
-    """The state at a point in time is not known: it is before the history that is kept, or before the first write."""
+    """The point in time is before the retained history, or before the first write."""
 
 
 def parse(text: str, now: dt.datetime) -> int | dt.datetime:
-    """A revision, or a time. Raises ValueError, saying what may be written."""
+    """Parse a revision, an age or a timestamp. Raise ValueError if it is invalid or in the future."""
     if text.isdecimal() and int(text) > 0:
         return int(text)
     age = _AGE.fullmatch(text)
@@ -65,12 +64,12 @@ def parse(text: str, now: dt.datetime) -> int | dt.datetime:
 
 
 def resolve(history: History, at: int | dt.datetime) -> PointInTime:
-    """The revision that was the newest at a point in time.
+    """Return the revision that was current at a point in time.
 
     Raises:
-        CompactedError: a revision that is forgotten.
-        KeyError: a revision that has not happened here.
-        TooEarlyError: a time before what is kept.
+        CompactedError: the revision was compacted.
+        KeyError: this member does not have the revision yet.
+        TooEarlyError: the time is before the retained history.
     """
     if isinstance(at, int):
         _, time, _ = history.cause_of(at)

@@ -1,8 +1,7 @@
 """Scrape targets for Prometheus' HTTP service discovery, served at /metrics/targets/ROLE on every member.
 
-The pages are in the format of Prometheus' HTTP service discovery, and list the addresses and `__meta_kubernetes_*`
-labels that `kubernetes_sd_configs` finds for the same role: one relabelling serves both. Roles, addresses and labels
-are those of Prometheus' documentation (Configuration, `kubernetes_sd_config`):
+Each page lists the addresses and `__meta_kubernetes_*` labels that `kubernetes_sd_configs` finds for the same role, so
+the same relabelling rules work with both. The roles follow Prometheus' documentation of `kubernetes_sd_config`:
 
     node            each node, at its kubelet's address
     service         each port of each Service, at its DNS name
@@ -11,10 +10,10 @@ are those of Prometheus' documentation (Configuration, `kubernetes_sd_config`):
     endpointslice   the same from EndpointSlices
     ingress         each path of each host
 
-One annotation is left out, in which `kubectl apply` keeps whole manifests: a client that may scrape need not read
-those. The functions are pure: documents -> groups. `Targets` keeps each role's page for as long as the objects that it
-is made of stay as they are, and lets go of all when nobody has asked for a while. A page of 5,000 pods takes 0.7 s of
-processor time in a thread.
+The last-applied annotation is omitted. It holds a whole manifest, which a scraping client does not need to read.
+
+The functions that build target groups are pure. `Targets` caches each role's page until its objects change, and drops
+the cache when no requests arrive for a while. A page of 5,000 pods takes 0.7 s of CPU time in a thread.
 """
 
 from __future__ import annotations
@@ -43,28 +42,21 @@ class Objects:
     """The documents of some kinds, by namespace and name."""
 
     def __init__(self, documents: Mapping[str, Iterable[Document]]) -> None:
-        self._kinds = {kind: {_key(one["metadata"]): one for one in found} for kind, found in documents.items()}
+        self._kinds = {kind: {_key(obj["metadata"]): obj for obj in objects} for kind, objects in documents.items()}
 
-    def every(self, kind: str) -> Iterable[Document]:
-        """All of a kind."""
+    def of_kind(self, kind: str) -> Iterable[Document]:
         return self._kinds.get(kind, {}).values()
 
     def find(self, kind: str, namespace: str, name: str) -> Document | None:
-        """One object, if it is there."""
         return self._kinds.get(kind, {}).get((namespace, name))
 
 
 def groups(role: str, objects: Objects) -> list[Group]:
-    """The targets of a role.
-
-    Args:
-        role: one of `ROLES`.
-        objects: with the kinds that `ROLES` says.
-    """
+    """Return the target groups of a role. `objects` must contain the kinds in `ROLES[role]`."""
     find = _FINDERS[role]
     return [
         {"targets": [address], "labels": labels}
-        for document in objects.every(ROLES[role][0])
+        for document in objects.of_kind(ROLES[role][0])
         for address, labels in find(document, objects)
     ]
 
@@ -77,40 +69,40 @@ def _key(metadata: Mapping[str, Any]) -> tuple[str, str]:
 
 
 def _meta(**labels: str | None) -> Labels:
-    """Labels under discovery's prefix; None: there is none."""
+    """Add the discovery prefix to label names, and drop labels whose value is None."""
     return {META + name: value for name, value in labels.items() if value is not None}
 
 
-def _described(role: str, document: Document) -> Labels:
+def _object_labels(role: str, document: Document) -> Labels:
     """Name, namespace, labels and annotations of an object."""
     metadata = document["metadata"]
-    found = _meta(**{f"{role}_name": metadata["name"], "namespace": metadata.get("namespace")})
-    for what, entries in (("label", metadata.get("labels")), ("annotation", metadata.get("annotations"))):
+    labels = _meta(**{f"{role}_name": metadata["name"], "namespace": metadata.get("namespace")})
+    for section, entries in (("label", metadata.get("labels")), ("annotation", metadata.get("annotations"))):
         for name, value in (entries or {}).items():
             if name != LAST_APPLIED:
-                plain = re.sub(r"[^a-zA-Z0-9_]", "_", name)
-                found[f"{META}{role}_{what}_{plain}"] = value
-                found[f"{META}{role}_{what}present_{plain}"] = "true"
-    return found
+                sanitized = re.sub(r"[^a-zA-Z0-9_]", "_", name)
+                labels[f"{META}{role}_{section}_{sanitized}"] = value
+                labels[f"{META}{role}_{section}present_{sanitized}"] = "true"
+    return labels
 
 
-def _service(service: Document) -> Labels:
+def _service_labels(service: Document) -> Labels:
     spec = service["spec"]
-    outside = spec.get("type") == "ExternalName"
-    balanced = spec.get("type") == "LoadBalancer"
-    return _described("service", service) | _meta(
+    is_external_name = spec.get("type") == "ExternalName"
+    is_load_balancer = spec.get("type") == "LoadBalancer"
+    return _object_labels("service", service) | _meta(
         service_type=spec.get("type", ""),
-        service_cluster_ip=None if outside else spec.get("clusterIP", ""),
-        service_external_name=spec.get("externalName", "") if outside else None,
-        service_loadbalancer_ip=spec.get("loadBalancerIP", "") if balanced else None,
+        service_cluster_ip=None if is_external_name else spec.get("clusterIP", ""),
+        service_external_name=spec.get("externalName", "") if is_external_name else None,
+        service_loadbalancer_ip=spec.get("loadBalancerIP", "") if is_load_balancer else None,
     )
 
 
-def _pod(pod: Document) -> Labels:
+def _pod_labels(pod: Document) -> Labels:
     spec, status = pod["spec"], pod.get("status", {})
-    ready = next((one["status"] for one in status.get("conditions") or () if one["type"] == "Ready"), "Unknown")
+    ready = next((entry["status"] for entry in status.get("conditions") or () if entry["type"] == "Ready"), "Unknown")
     kind, name = controller(pod)
-    return _described("pod", pod) | _meta(
+    return _object_labels("pod", pod) | _meta(
         pod_ip=status.get("podIP", ""),
         pod_ready=ready.lower(),
         pod_phase=status.get("phase", ""),
@@ -125,11 +117,11 @@ def _pod(pod: Document) -> Labels:
 def _containers(pod: Document) -> Iterator[tuple[Document, Labels]]:
     """Each container of a pod with its labels."""
     spec, status = pod["spec"], pod.get("status", {})
-    for first, field, statuses_field in (
+    for is_init, field, statuses_field in (
         (False, "containers", "containerStatuses"),
         (True, "initContainers", "initContainerStatuses"),
     ):
-        ids = {one["name"]: one.get("containerID", "") for one in status.get(statuses_field) or ()}
+        ids = {entry["name"]: entry.get("containerID", "") for entry in status.get(statuses_field) or ()}
         for container in spec.get(field) or ():
             yield (
                 container,
@@ -137,7 +129,7 @@ def _containers(pod: Document) -> Iterator[tuple[Document, Labels]]:
                     pod_container_name=container["name"],
                     pod_container_id=ids.get(container["name"], ""),
                     pod_container_image=container.get("image", ""),
-                    pod_container_init=_flag(first),
+                    pod_container_init=_flag(is_init),
                 ),
             )
 
@@ -161,10 +153,10 @@ def _flag(value: bool) -> str:
     return "true" if value else "false"
 
 
-def _joined(host: str, port: int | None) -> str:
-    """An address as it appears in URLs.
+def _host_port(host: str, port: int | None) -> str:
+    """Format a host and an optional port as in a URL.
 
-    >>> _joined("fd00::1", 80), _joined("10.0.0.1", None)
+    >>> _host_port("fd00::1", 80), _host_port("10.0.0.1", None)
     ('[fd00::1]:80', '10.0.0.1')
     """
     return host if port is None else f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
@@ -172,26 +164,26 @@ def _joined(host: str, port: int | None) -> str:
 
 # --- roles ----------------------------------------------------------------------------------------------------------
 
-Found = Iterator[tuple[str, Labels]]
+LabelledAddresses = Iterator[tuple[str, Labels]]
 
 
-def _nodes(node: Document, _: Objects) -> Found:
+def _nodes(node: Document, _: Objects) -> LabelledAddresses:
     status = node.get("status", {})
     addresses: dict[str, str] = {}
-    for one in status.get("addresses") or ():
-        addresses.setdefault(one["type"], one["address"])
+    for entry in status.get("addresses") or ():
+        addresses.setdefault(entry["type"], entry["address"])
     scraped = next((addresses[kind] for kind in NODE_ADDRESSES if kind in addresses), None)
     if scraped is None:
         return
     port = status.get("daemonEndpoints", {}).get("kubeletEndpoint", {}).get("Port", 0)
-    labels = _described("node", node) | _meta(node_provider_id=node.get("spec", {}).get("providerID", ""))
+    labels = _object_labels("node", node) | _meta(node_provider_id=node.get("spec", {}).get("providerID", ""))
     labels |= {f"{META}node_address_{kind}": address for kind, address in addresses.items()}
-    yield _joined(scraped, port), labels | {"instance": node["metadata"]["name"]}
+    yield _host_port(scraped, port), labels | {"instance": node["metadata"]["name"]}
 
 
-def _services(service: Document, _: Objects) -> Found:
+def _services(service: Document, _: Objects) -> LabelledAddresses:
     namespace, name = _key(service["metadata"])
-    labels = _service(service)
+    labels = _service_labels(service)
     for port in service["spec"].get("ports") or ():
         yield (
             f"{name}.{namespace}.svc:{port['port']}",
@@ -204,23 +196,23 @@ def _services(service: Document, _: Objects) -> Found:
         )
 
 
-def _pods(pod: Document, _: Objects) -> Found:
+def _pods(pod: Document, _: Objects) -> LabelledAddresses:
     address = pod.get("status", {}).get("podIP")
     if not address:
         return
-    labels = _pod(pod)
-    for container, own in _containers(pod):
+    labels = _pod_labels(pod)
+    for container, extra_labels in _containers(pod):
         if not container.get("ports"):
-            yield address, labels | own
-    for port, own in _container_ports(pod):
-        yield _joined(address, port), labels | own
+            yield address, labels | extra_labels
+    for port, extra_labels in _container_ports(pod):
+        yield _host_port(address, port), labels | extra_labels
 
 
-def _endpoints(endpoints: Document, objects: Objects) -> Found:
+def _endpoints(endpoints: Document, objects: Objects) -> LabelledAddresses:
     namespace, name = _key(endpoints["metadata"])
     service = objects.find("Service", namespace, name)
-    shared = _described("endpoints", endpoints) | (_service(service) if service else {})
-    found = []
+    shared = _object_labels("endpoints", endpoints) | (_service_labels(service) if service else {})
+    backends = []
     for subset in endpoints.get("subsets") or ():
         for port in subset.get("ports") or ():
             for field, ready in (("addresses", True), ("notReadyAddresses", False)):
@@ -235,17 +227,17 @@ def _endpoints(endpoints: Document, objects: Objects) -> Found:
                         endpoint_node_name=address.get("nodeName"),
                         endpoint_hostname=address.get("hostname"),
                     )
-                    found.append((address["ip"], port["port"], target, labels))
-    yield from _behind(shared, found, objects)
+                    backends.append((address["ip"], port["port"], target, labels))
+    yield from _with_pod_labels(shared, backends, objects)
 
 
-def _slices(piece: Document, objects: Objects) -> Found:
-    namespace, _ = _key(piece["metadata"])
-    service = objects.find("Service", namespace, (piece["metadata"].get("labels") or {}).get(SERVICE_NAME, ""))
-    shared = _described("endpointslice", piece) | (_service(service) if service else {})
-    shared |= _meta(endpointslice_address_type=piece["addressType"])
-    found = []
-    for endpoint in piece.get("endpoints") or ():
+def _slices(endpoint_slice: Document, objects: Objects) -> LabelledAddresses:
+    namespace, _ = _key(endpoint_slice["metadata"])
+    service = objects.find("Service", namespace, (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME, ""))
+    shared = _object_labels("endpointslice", endpoint_slice) | (_service_labels(service) if service else {})
+    shared |= _meta(endpointslice_address_type=endpoint_slice["addressType"])
+    backends = []
+    for endpoint in endpoint_slice.get("endpoints") or ():
         target, conditions = endpoint.get("targetRef") or {}, endpoint.get("conditions") or {}
         labels = _meta(
             endpointslice_address_target_kind=target.get("kind"),
@@ -257,50 +249,57 @@ def _slices(piece: Document, objects: Objects) -> Found:
         for name in ("ready", "serving", "terminating"):
             if name in conditions:
                 labels |= _meta(**{f"endpointslice_endpoint_conditions_{name}": _flag(conditions[name])})
-        for port in piece.get("ports") or ():
+        for port in endpoint_slice.get("ports") or ():
             number = port.get("port")
-            own = _meta(
+            extra_labels = _meta(
                 endpointslice_port=None if number is None else str(number),
                 endpointslice_port_name=port.get("name"),
                 endpointslice_port_protocol=port.get("protocol"),
                 endpointslice_port_app_protocol=port.get("appProtocol"),
             )
-            found += [(address, number, target, labels | own) for address in endpoint["addresses"]]
-    yield from _behind(shared, found, objects)
+            backends += [(address, number, target, labels | extra_labels) for address in endpoint["addresses"]]
+    yield from _with_pod_labels(shared, backends, objects)
 
 
-def _behind(shared: Labels, found: Sequence[tuple[str, int | None, Document, Labels]], objects: Objects) -> Found:
-    """Endpoints (address, port, what they belong to, labels), with the labels of their pods, and then those pods'
-    other ports.
+def _with_pod_labels(
+    shared: Labels, backends: Sequence[tuple[str, int | None, Document, Labels]], objects: Objects
+) -> LabelledAddresses:
+    """Yield each backend with its pod's labels, and then the pods' remaining ports.
+
+    A backend is a tuple of address, port, targetRef and labels.
     """
     seen: dict[tuple[str, str], set[int | None]] = {}
-    for address, port, target, labels in found:
+    for address, port, target, labels in backends:
         pod = objects.find("Pod", target.get("namespace", ""), target["name"]) if target.get("kind") == "Pod" else None
         if pod is not None:
             seen.setdefault(_key(pod["metadata"]), set()).add(port)
-            labels = labels | _pod(pod) | next((own for number, own in _container_ports(pod) if number == port), {})
-        yield _joined(address, port), shared | labels
+            labels = (
+                labels
+                | _pod_labels(pod)
+                | next((extra_labels for number, extra_labels in _container_ports(pod) if number == port), {})
+            )
+        yield _host_port(address, port), shared | labels
     for key, ports in seen.items():
         pod = objects.find("Pod", *key)
         assert pod is not None
         address = pod.get("status", {}).get("podIP")
-        for port, own in _container_ports(pod) if address else ():
+        for port, extra_labels in _container_ports(pod) if address else ():
             if port not in ports:
-                yield _joined(address, port), shared | _pod(pod) | own
+                yield _host_port(address, port), shared | _pod_labels(pod) | extra_labels
 
 
-def _ingresses(ingress: Document, _: Objects) -> Found:
+def _ingresses(ingress: Document, _: Objects) -> LabelledAddresses:
     spec = ingress["spec"]
-    labels = _described("ingress", ingress) | _meta(ingress_class_name=spec.get("ingressClassName", ""))
-    secured = {host for one in spec.get("tls") or () for host in one.get("hosts") or ()}
+    labels = _object_labels("ingress", ingress) | _meta(ingress_class_name=spec.get("ingressClassName", ""))
+    tls_hosts = {host for tls in spec.get("tls") or () for host in tls.get("hosts") or ()}
     for rule in spec.get("rules") or ():
         host = rule.get("host", "")
-        scheme = "https" if host in secured else "http"
+        scheme = "https" if host in tls_hosts else "http"
         for url_path in [path.get("path") or "/" for path in (rule.get("http") or {}).get("paths") or ()] or ["/"]:
             yield host, labels | _meta(ingress_scheme=scheme, ingress_host=host, ingress_path=url_path)
 
 
-_FINDERS: Final[Mapping[str, Callable[[Document, Objects], Found]]] = {
+_FINDERS: Final[Mapping[str, Callable[[Document, Objects], LabelledAddresses]]] = {
     "node": _nodes,
     "service": _services,
     "pod": _pods,
@@ -308,7 +307,7 @@ _FINDERS: Final[Mapping[str, Callable[[Document, Objects], Found]]] = {
     "endpointslice": _slices,
     "ingress": _ingresses,
 }
-ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # by role: the kind whose objects it lists, and those that it looks at
+ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # the kind that a role lists, then the other kinds that it reads
     "node": ("Node",),
     "service": ("Service",),
     "pod": ("Pod",),
@@ -322,31 +321,29 @@ ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # by role: the kind whose objec
 
 
 class Targets:
-    """Makes pages of what this member has applied; `present`: the objects of a kind (by its name) as this member has
-    them.
-    """
+    """Renders and caches the pages. `list_kind` returns the objects of a kind from this member's local state."""
 
-    def __init__(self, present: Callable[[str], Sequence[Stored]]) -> None:
-        self._present = present
-        self._kept: dict[str, tuple[object, bytes]] = {}
-        self._making = asyncio.Lock()
-        self._forgetting: asyncio.TimerHandle | None = None
+    def __init__(self, list_kind: Callable[[str], Sequence[Stored]]) -> None:
+        self._list_kind = list_kind
+        self._cache: dict[str, tuple[object, bytes]] = {}
+        self._render_lock = asyncio.Lock()
+        self._expiry_timer: asyncio.TimerHandle | None = None
 
     async def page(self, role: str) -> bytes:
-        """The page of a role as of now."""
-        async with self._making:  # jobs that ask for a role together share its page
-            if self._forgetting is not None:
-                self._forgetting.cancel()
-            self._forgetting = asyncio.get_running_loop().call_later(CACHE_TTL_S, self._kept.clear)
-            stored = {kind: self._present(kind) for kind in ROLES[role]}
-            # Each write raises a kind's newest revision; a deletion alone leaves fewer objects.
-            state = [(len(found), max((kv.mod_revision for kv in found), default=0)) for found in stored.values()]
-            kept = self._kept.get(role)
-            if kept is None or kept[0] != state:
-                kept = self._kept[role] = state, await asyncio.to_thread(_page, role, stored)
-            return kept[1]
+        """Return the current page of a role."""
+        async with self._render_lock:  # concurrent requests for a role share one rendering
+            if self._expiry_timer is not None:
+                self._expiry_timer.cancel()
+            self._expiry_timer = asyncio.get_running_loop().call_later(CACHE_TTL_S, self._cache.clear)
+            stored = {kind: self._list_kind(kind) for kind in ROLES[role]}
+            # This detects every change: a write raises a kind's newest revision, and a deletion lowers its count.
+            fingerprint = [(len(kvs), max((kv.mod_revision for kv in kvs), default=0)) for kvs in stored.values()]
+            cached = self._cache.get(role)
+            if cached is None or cached[0] != fingerprint:
+                cached = self._cache[role] = fingerprint, await asyncio.to_thread(_page, role, stored)
+            return cached[1]
 
 
 def _page(role: str, stored: Mapping[str, Sequence[Stored]]) -> bytes:
-    documents = {kind: [msgspec.json.decode(kv.value) for kv in found] for kind, found in stored.items()}
+    documents = {kind: [msgspec.json.decode(kv.value) for kv in kvs] for kind, kvs in stored.items()}
     return msgspec.json.encode(groups(role, Objects(documents)))

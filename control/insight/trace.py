@@ -1,9 +1,10 @@
 """Traces a change until its containers run: the duration of each step, read from the log and from agents' events.
 
-Writes carry the time at which they entered the log. What happens on a node between two of them is known from its events,
-whose names end in the node's own clock, to the microsecond; where that disagrees with the log's, the log is right, so
-no step ends before it began. A Deployment's pods may be replaced for other reasons later, which also leads back to the
-change that made it. So a trace ends when all its pods have been ready for a while and no other was made.
+Each write carries the time at which it entered the log. Steps on a node are timed by events, whose names end in a
+microsecond timestamp from the node's clock. If the clocks disagree, the log wins, so that no step ends before it begins.
+
+Pods that are replaced much later also lead back to the change that created their Deployment. A trace therefore ends
+when all its pods have been ready for `QUIET_S`, and no further pod was created.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from steersman.clock import rfc3339_micro
 from steersman.traces import Span, Trace
 from steersman.types import Event, KubeObject, Pod
 
-PARTS: Final = ("schedule", "setup", "pull", "start", "probe")  # of a pod's start, in their order
+PARTS: Final = ("schedule", "setup", "pull", "start", "probe")  # the steps of a pod's start, in order
 ACTIVITIES: Final = {
     "schedule": "waiting for a node",
     "setup": "setting up the pods' network and volumes",
@@ -33,13 +34,13 @@ ACTIVITIES: Final = {
     "probe": "waiting for the started containers to become ready",
     "between": "waiting before or between the pods' starts, for example for old pods to stop",
 }
-QUIET_S: Final = 30.0  # after the last pod was ready: one that comes later has another reason
-STAMP: Final = 16  # hexadecimal digits at the end of an event's name
+QUIET_S: Final = 30.0  # a write this long after the last pod became ready is unrelated to the change
+TIMESTAMP_DIGITS: Final = 16  # hexadecimal digits at the end of an event's name
 
 
 @dataclass(frozen=True, slots=True)
 class _Step:
-    """A part of a pod's start, by its end."""
+    """A step of a pod's start. It begins where the previous step ends."""
 
     kind: str
     name: str
@@ -47,51 +48,51 @@ class _Step:
     revision: int = 0
 
 
-def trace(view: View, of: Change, subject: str = "") -> Trace:
-    """What a change led to, as far as it is remembered.
+def trace(view: View, change: Change, subject: str = "") -> Trace:
+    """Trace the effects of a change, as far as the history has them.
 
     `subject` is an object's key. If the change wrote other objects too, only that object and what it owns are traced.
     """
-    owners = _uids(view, subject) if any(key != subject for write in of.writes for key in write.keys) else None
-    first = next((write for write in of.writes if owners and subject in write.keys), of.writes[0])
+    owners = _uids(view, subject) if any(key != subject for write in change.writes for key in write.keys) else None
+    first = next((write for write in change.writes if owners and subject in write.keys), change.writes[0])
     pods: list[Span] = []
     decisions: list[Span] = []
-    quiet: dt.datetime | None = None
-    for one in consequences(view, of):
-        if quiet is not None and (one.time - quiet).total_seconds() > QUIET_S:
+    all_ready_at: dt.datetime | None = None
+    for effect in consequences(view, change):
+        if all_ready_at is not None and (effect.time - all_ready_at).total_seconds() > QUIET_S:
             break
-        for key in one.keys:
+        for key in effect.keys:
             place = view.place_of(key)
             if place is None or place[0].kind in ("Event", "EndpointSlice", "Endpoints"):
                 continue
-            made = _made(view, place, one)
-            if made is None:
+            creation = _find_creation(view, place, effect)
+            if creation is None:
                 continue
-            writes, number = made
-            if owners is not None and not _belongs(writes[number], owners):
+            writes, index = creation
+            if owners is not None and not _belongs(writes[index], owners):
                 continue
             if place[0].kind == "Pod":
-                pods.append(_pod(view, place[1], place[2], writes))
+                pods.append(_pod_span(view, place[1], place[2], writes))
                 ends = [span.end for span in pods]
-                quiet = dt.datetime.fromisoformat(max(ends)) if all(ends) else None
-            elif one not in of.writes if owners else one.revision != of.revision:
-                decisions.append(_decision(view, place, writes, number))
+                all_ready_at = dt.datetime.fromisoformat(max(ends)) if all(ends) else None
+            elif effect not in change.writes if owners else effect.revision != change.revision:
+                decisions.append(_decision_span(view, place, writes, index))
     ends = [span.end for span in (*pods, *decisions)]
     done = all(ends)
     last = dt.datetime.fromisoformat(max(ends)) if ends and done else view.now if ends else first.time
-    begun = finding_of(view, first._replace(keys=(subject,)) if owners and subject in first.keys else first)
+    first_action = finding_of(view, first._replace(keys=(subject,)) if owners and subject in first.keys else first)
     span = Span(
-        name=begun.text if begun is not None else f"{writer(of.actor)} made a change",
+        name=first_action.text if first_action is not None else f"{writer(change.actor)} made a change",
         kind="change",
         start=rfc3339_micro(first.time),
         end=rfc3339_micro(last) if done else "",
-        revision=of.revision,
+        revision=change.revision,
         spans=(*decisions, *pods),
     )
     seconds = max((last - first.time).total_seconds(), 0.0)
     return Trace(
-        revision=of.revision,
-        actor=of.actor,
+        revision=change.revision,
+        actor=change.actor,
         span=span,
         seconds=seconds,
         done=done,
@@ -120,8 +121,8 @@ def summary(pods: Sequence[Span], seconds: float) -> str:
     """One sentence on where the time went. Steps that ran in several pods at once are counted once."""
     waiting = [pod for pod in pods if not pod.end]
     if waiting:
-        where = "has no node" if waiting[0].spans[-1].kind == "schedule" else "has not become ready on its node"
-        return f"After {seconds:.1f} s, {waiting[0].object} {where}; `steer why` explains it."
+        state = "has no node" if waiting[0].spans[-1].kind == "schedule" else "has not become ready on its node"
+        return f"After {seconds:.1f} s, {waiting[0].object} {state}; `steer why` explains it."
     if not pods:
         return "No containers had to be started."
     steps = [step for pod in pods for step in pod.spans]
@@ -143,40 +144,42 @@ def _covered(spans: Iterable[Span]) -> float:
 
 
 def shares(pods: Iterable[Span]) -> dict[str, float]:
-    """Which part of the pods' starts each kind of step takes."""
+    """Return the fraction of the pods' total start time that each kind of step takes."""
     spent = dict.fromkeys(PARTS, 0.0)
     for part in (part for pod in pods for part in pod.spans if part.end):
-        begun, ended = (dt.datetime.fromisoformat(text) for text in (part.start, part.end))
-        spent[part.kind] += (ended - begun).total_seconds()
+        started, ended = (dt.datetime.fromisoformat(text) for text in (part.start, part.end))
+        spent[part.kind] += (ended - started).total_seconds()
     total = sum(spent.values())
     return {kind: round(seconds / total, 4) for kind, seconds in spent.items()} if total else {}
 
 
-def _made(view: View, place: tuple[Resource, str, str], one: Written) -> tuple[Sequence[PastWrite], int] | None:
-    """An object's writes and the place of one among them; None: it made nothing, or the caller may not see it."""
+def _find_creation(
+    view: View, place: tuple[Resource, str, str], effect: Written
+) -> tuple[Sequence[PastWrite], int] | None:
+    """Return an object's writes and the index of `effect`. None if it is not the creation, or is hidden."""
     writes = view.writes(*place)
-    for number, write in enumerate(writes):
-        if write.kv.mod_revision == one.revision:
-            return (writes, number) if write.kv.create_revision == one.revision else None
+    for index, write in enumerate(writes):
+        if write.kv.mod_revision == effect.revision:
+            return (writes, index) if write.kv.create_revision == effect.revision else None
     return None
 
 
-def _decision(view: View, place: tuple[Resource, str, str], writes: Sequence[PastWrite], number: int) -> Span:
-    """A controller's step: from what it observed to what it made."""
-    write = writes[number]
-    seen = view.written(write.cause.revision)
+def _decision_span(view: View, place: tuple[Resource, str, str], writes: Sequence[PastWrite], index: int) -> Span:
+    """Return the span from the revision that a controller observed to its write."""
+    write = writes[index]
+    observed = view.written(write.cause.revision)
     return Span(
-        name=f"{writer(write.cause.actor)} {describe_write(place[0], place[2], writes, number)}",
+        name=f"{writer(write.cause.actor)} {describe_write(place[0], place[2], writes, index)}",
         kind="decision",
         object=label(place[0].singular, place[2]),
-        start=rfc3339_micro(seen.time if seen is not None else write.time),
+        start=rfc3339_micro(observed.time if observed is not None else write.time),
         end=rfc3339_micro(write.time),
         revision=write.kv.mod_revision,
     )
 
 
-def _pod(view: View, namespace: str, name: str, writes: Sequence[PastWrite]) -> Span:
-    """A pod, from its creation to its first readiness."""
+def _pod_span(view: View, namespace: str, name: str, writes: Sequence[PastWrite]) -> Span:
+    """Return the span from a pod's creation until it first became ready."""
     ordered = [
         (write, Pod.decode(write.kv.value)) for write in reversed(writes) if write.kv.value and not write.deleted
     ]
@@ -187,28 +190,28 @@ def _pod(view: View, namespace: str, name: str, writes: Sequence[PastWrite]) -> 
         _Step("schedule", "schedule", bound.time if bound is not None else None, bound.kv.mod_revision if bound else 0)
     ]
     if bound is not None:
-        steps += _on_node(view.events(ordered[0][1].uid, namespace))
+        steps += _steps_on_node(view.events(ordered[0][1].uid, namespace))
         steps.append(
             _Step("probe", "become ready", ready.time if ready else None, ready.kv.mod_revision if ready else 0)
         )
-    spans, begun = [], created.time
+    spans, started = [], created.time
     limit = ready.time if ready is not None else None
     for step in steps:
         end = step.end
         if end is not None:
-            end = max(end, begun) if limit is None else min(max(end, begun), max(limit, begun))
+            end = max(end, started) if limit is None else min(max(end, started), max(limit, started))
         spans.append(
             Span(
                 name=step.name,
                 kind=step.kind,
-                start=rfc3339_micro(begun),
+                start=rfc3339_micro(started),
                 end=rfc3339_micro(end) if end is not None else "",
                 revision=step.revision,
             )
         )
         if end is None:
             break
-        begun = end
+        started = end
     return Span(
         name=f"pod {name}" + (f" on {ordered[-1][1].spec.node_name}" if bound is not None else ""),
         kind="pod",
@@ -220,9 +223,9 @@ def _pod(view: View, namespace: str, name: str, writes: Sequence[PastWrite]) -> 
     )
 
 
-def _on_node(events: Sequence[Event]) -> Iterator[_Step]:
-    """What an agent reported about a pod's start, in order: first setting it up, then each container."""
-    stamped = sorted((one for one in events if stamp(one) is not None), key=lambda one: stamp(one) or 0.0)
+def _steps_on_node(events: Sequence[Event]) -> Iterator[_Step]:
+    """Yield the steps that an agent's events report: the pod's setup, then image pulls and container starts."""
+    stamped = sorted((event for event in events if stamp(event) is not None), key=lambda event: stamp(event) or 0.0)
     seen: set[tuple[str, str]] = set()
     first = True
     for event in stamped:
@@ -241,9 +244,9 @@ def _on_node(events: Sequence[Event]) -> Iterator[_Step]:
 
 
 def stamp(event: Event) -> float | None:
-    """When an event first happened, in seconds, by the end of its name; None: the name holds no time."""
+    """Return the Unix time that is encoded at the end of an event's name, or None if there is none."""
     text = event.metadata.name.rpartition(".")[2]
     try:
-        return int(text, 16) / 1e9 if len(text) == STAMP else None
+        return int(text, 16) / 1e9 if len(text) == TIMESTAMP_DIGITS else None
     except ValueError:
         return None

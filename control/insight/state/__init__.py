@@ -1,7 +1,8 @@
-"""The objects' state as Prometheus series, under the names of kube-state-metrics: /metrics/state on every member.
+"""Exports object state as kube-state-metrics does. Every member serves it at /metrics/state.
 
-families      what a family is           pods, workloads, cluster     the families, kind by kind
-collector     from the store to a page
+families                    building blocks for metric families
+pods, workloads, cluster    the metric families of each kind
+collector                   renders the page from the store
 """
 
 from control.insight.state.collector import Collector

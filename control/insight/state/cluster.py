@@ -1,6 +1,6 @@
 """The metric families of nodes, namespaces, Services, volumes and configuration objects. Pure functions.
 
-Of ConfigMaps and Secrets only their names and types are exported, never what they hold.
+The contents of ConfigMaps and Secrets are never exported.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ ROLE: Final = "node-role.kubernetes.io/"
 
 def _node_info(document: Document) -> Labels:
     info = at("status", "nodeInfo")(document) or {}
-    addresses = {one["type"]: one["address"] for one in at("status", "addresses")(document) or ()}
+    addresses = {entry["type"]: entry["address"] for entry in at("status", "addresses")(document) or ()}
     return {
         "kernel_version": info.get("kernelVersion", ""),
         "os_image": info.get("osImage", ""),
@@ -102,8 +102,8 @@ def _service_info(document: Document) -> Labels:
 
 
 def _ingress_points(document: Document) -> Iterable[Sample]:
-    for one in at("status", "loadBalancer", "ingress")(document) or ():
-        yield {"ip": one.get("ip", ""), "hostname": one.get("hostname", "")}, 1.0
+    for entry in at("status", "loadBalancer", "ingress")(document) or ():
+        yield {"ip": entry.get("ip", ""), "hostname": entry.get("hostname", "")}, 1.0
 
 
 SERVICES: Final = KindFamilies(
@@ -124,13 +124,13 @@ SERVICES: Final = KindFamilies(
 
 
 def _endpoint_count(field: str) -> Family:
-    what = "address_available" if field == "addresses" else "address_not_ready"
+    suffix = "address_available" if field == "addresses" else "address_not_ready"
 
     def series(document: Document) -> Iterable[Sample]:
         yield {}, float(sum(len(subset.get(field) or ()) for subset in document.get("subsets") or ()))
 
     help_text = "Number of ready addresses." if field == "addresses" else "Number of addresses that are not ready."
-    return Family(f"kube_endpoint_{what}", help_text, series)
+    return Family(f"kube_endpoint_{suffix}", help_text, series)
 
 
 def _endpoint_addresses(document: Document) -> Iterable[Sample]:
@@ -215,9 +215,9 @@ def _claim_info(document: Document) -> Labels:
     }
 
 
-def _claimed(document: Document) -> Iterable[Sample]:
-    found = at("spec", "resources", "requests", "storage")(document)
-    return (({}, float(quantity.parse(found))),) if found else ()
+def _requested_storage(document: Document) -> Iterable[Sample]:
+    size = at("spec", "resources", "requests", "storage")(document)
+    return (({}, float(quantity.parse(size))),) if size else ()
 
 
 CLAIMS: Final = KindFamilies(
@@ -229,7 +229,7 @@ CLAIMS: Final = KindFamilies(
         Family("kube_persistentvolumeclaim_status_phase", "Phase of the claim.",
                state("phase", ("Lost", "Bound", "Pending"), "status", "phase")),
         Family("kube_persistentvolumeclaim_status_condition", "Conditions of the claim.", conditions()),
-        Family("kube_persistentvolumeclaim_resource_requests_storage_bytes", "Requested storage in bytes.", _claimed),
+        Family("kube_persistentvolumeclaim_resource_requests_storage_bytes", "Requested storage in bytes.", _requested_storage),
         Family("kube_persistentvolumeclaim_access_mode", "Access modes of the claim.",
                lambda d: (({"access_mode": mode}, 1.0) for mode in d["spec"].get("accessModes") or ())),
     ),
@@ -237,13 +237,13 @@ CLAIMS: Final = KindFamilies(
 
 
 def _volume_claim(document: Document) -> Iterable[Sample]:
-    found = document["spec"].get("claimRef")
-    return (({"name": found.get("name", ""), "claim_namespace": found.get("namespace", "")}, 1.0),) if found else ()
+    ref = document["spec"].get("claimRef")
+    return (({"name": ref.get("name", ""), "claim_namespace": ref.get("namespace", "")}, 1.0),) if ref else ()
 
 
 def _volume_capacity(document: Document) -> Iterable[Sample]:
-    found = at("spec", "capacity", "storage")(document)
-    return (({}, float(quantity.parse(found))),) if found else ()
+    size = at("spec", "capacity", "storage")(document)
+    return (({}, float(quantity.parse(size))),) if size else ()
 
 
 VOLUMES: Final = KindFamilies(
@@ -343,9 +343,9 @@ LIMIT_RANGES: Final = KindFamilies(
 )
 
 
-def _renewed(document: Document) -> Iterable[Sample]:
-    found = at("spec", "renewTime")(document)
-    return (({}, seconds(found)),) if found else ()
+def _renew_time(document: Document) -> Iterable[Sample]:
+    renew_time = at("spec", "renewTime")(document)
+    return (({}, seconds(renew_time)),) if renew_time else ()
 
 
 LEASES: Final = KindFamilies(
@@ -354,22 +354,22 @@ LEASES: Final = KindFamilies(
     (
         Family("kube_lease_owner", "Holder of the Lease.",
                info(lambda d: {"lease_holder": d.get("spec", {}).get("holderIdentity", "")})),
-        Family("kube_lease_renew_time", "Time of the last renewal, as a Unix timestamp.", _renewed),
+        Family("kube_lease_renew_time", "Time of the last renewal, as a Unix timestamp.", _renew_time),
     ),
 )  # fmt: skip
 
 
-def _requests(document: Document) -> Iterable[Sample]:
-    found = {one.get("type", "").lower() for one in at("status", "conditions")(document) or ()}
+def _approval_conditions(document: Document) -> Iterable[Sample]:
+    types = {condition.get("type", "").lower() for condition in at("status", "conditions")(document) or ()}
     signer = document["spec"].get("signerName", "")
-    return tuple(({"signer_name": signer, "condition": one}, float(one in found)) for one in ("approved", "denied"))
+    return tuple(({"signer_name": signer, "condition": name}, float(name in types)) for name in ("approved", "denied"))
 
 
 CERTIFICATE_REQUESTS: Final = KindFamilies(
     "CertificateSigningRequest",
     named_cluster("certificatesigningrequest"),
     (
-        Family("kube_certificatesigningrequest_condition", "Approval conditions of the request.", _requests),
+        Family("kube_certificatesigningrequest_condition", "Approval conditions of the request.", _approval_conditions),
         created("kube_certificatesigningrequest"),
     ),
 )

@@ -1,9 +1,8 @@
 """Renders the state metrics page from the store. It works incrementally, and only while the page is being scraped.
 
-The page is made of what this member has applied; any member will do. Each object's lines are kept with the revision
-that they were made from, so a page costs the objects that changed since the one before and the joining of the rest; at
-an unchanged revision it is the page before. Documents are rendered in a thread, in portions that do not starve the
-event loop. When nobody has asked for a while, everything kept is released.
+Any member can serve the page from its local state. Each object's lines are cached with its revision, so a scrape renders
+only the objects that changed. If the store's revision is unchanged, the previous page is reused. Rendering runs in a
+thread, in batches that do not starve the event loop. The cache is dropped after `CACHE_TTL_S` without a scrape.
 """
 
 from __future__ import annotations
@@ -24,9 +23,9 @@ log = logging.getLogger(__name__)
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 ALL_KINDS: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.ALL_KINDS, *cluster.ALL_KINDS)
-# Documents rendered at once, some milliseconds; between portions other threads get the interpreter.
+# A batch takes a few milliseconds to render. Other threads get the GIL between batches.
 BATCH_SIZE: Final = 100
-CACHE_TTL_S: Final = 600.0  # without a request; a Prometheus asks every minute or more often
+CACHE_TTL_S: Final = 600.0  # Prometheus usually scrapes at least once a minute
 
 
 class Stored(Protocol):
@@ -42,92 +41,94 @@ class Stored(Protocol):
 
 @dataclass(slots=True)
 class _CachedSeries:
-    """The objects of one kind: by key the revision and its lines by family."""
+    """The cache for one kind. It maps each object's key to its revision and its lines for each family."""
 
     lines: dict[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
 
 
 class Collector:
-    """Makes pages.
+    """Renders and caches the page.
 
     Args:
-        present: the objects of a kind (by its name) as this member has them.
-        revision: of the newest state applied here.
+        list_kind: returns the objects of a kind from this member's local state.
+        revision: returns the newest revision that this member has applied.
     """
 
     def __init__(
         self,
-        present: Callable[[str], Sequence[Stored]],
+        list_kind: Callable[[str], Sequence[Stored]],
         revision: Callable[[], int],
         kinds: Sequence[KindFamilies] = ALL_KINDS,
     ) -> None:
-        self._present = present
+        self._list_kind = list_kind
         self._revision = revision
         self._kinds = kinds
-        self._kept: Mapping[str, _CachedSeries] = {}
+        self._cache: Mapping[str, _CachedSeries] = {}
         self._page: tuple[int, bytes] | None = None
-        self._making = asyncio.Lock()
-        self._forgetting: asyncio.TimerHandle | None = None
+        self._render_lock = asyncio.Lock()
+        self._expiry_timer: asyncio.TimerHandle | None = None
 
     async def page(self) -> bytes:
         """The current page."""
-        async with self._making:
+        async with self._render_lock:
             revision = self._revision()
             self._forget_later()
             if self._page is None or self._page[0] != revision:
                 parts: list[bytes] = []
-                kept: dict[str, _CachedSeries] = {}
-                for described in self._kinds:
-                    stored = self._present(described.kind)
-                    before = self._kept.get(described.kind) or _CachedSeries()
-                    kept[described.kind] = after = await _rendered(described, stored, before)
-                    every = [lines for _, lines in after.lines.values()]
-                    for index in range(len(described.families)):
-                        # A family at a time: joining holds the interpreter for as long as it takes.
-                        parts.append(await asyncio.to_thread(_joined, described, index, every))
-                self._kept = kept
+                cache: dict[str, _CachedSeries] = {}
+                for kind_families in self._kinds:
+                    stored = self._list_kind(kind_families.kind)
+                    before = self._cache.get(kind_families.kind) or _CachedSeries()
+                    cache[kind_families.kind] = after = await _render_changed(kind_families, stored, before)
+                    object_lines = [lines for _, lines in after.lines.values()]
+                    for index in range(len(kind_families.families)):
+                        # Join one family at a time, because a join holds the GIL until it ends.
+                        parts.append(await asyncio.to_thread(_family_text, kind_families, index, object_lines))
+                self._cache = cache
                 self._page = revision, b"".join(parts)
             return self._page[1]
 
     def forget(self) -> None:
-        """Let go of everything kept."""
-        self._kept, self._page = {}, None
+        """Drop the cache."""
+        self._cache, self._page = {}, None
 
     def _forget_later(self) -> None:
-        if self._forgetting is not None:
-            self._forgetting.cancel()
-        self._forgetting = asyncio.get_running_loop().call_later(CACHE_TTL_S, self.forget)
+        if self._expiry_timer is not None:
+            self._expiry_timer.cancel()
+        self._expiry_timer = asyncio.get_running_loop().call_later(CACHE_TTL_S, self.forget)
 
 
-async def _rendered(described: KindFamilies, stored: Sequence[Stored], before: _CachedSeries) -> _CachedSeries:
-    """The lines of all objects: those kept, and those of objects that changed."""
+async def _render_changed(
+    kind_families: KindFamilies, stored: Sequence[Stored], before: _CachedSeries
+) -> _CachedSeries:
+    """Return the lines of all objects, reusing the cached lines of unchanged objects."""
     after = _CachedSeries()
     changed: list[Stored] = []
     for kv in stored:
-        known = before.lines.get(kv.key)
-        if known is not None and known[0] == kv.mod_revision:
-            after.lines[kv.key] = known
+        cached = before.lines.get(kv.key)
+        if cached is not None and cached[0] == kv.mod_revision:
+            after.lines[kv.key] = cached
         else:
             changed.append(kv)
     for start in range(0, len(changed), BATCH_SIZE):
-        after.lines.update(await asyncio.to_thread(_lines, described, changed[start : start + BATCH_SIZE]))
+        after.lines.update(await asyncio.to_thread(_lines, kind_families, changed[start : start + BATCH_SIZE]))
     return after
 
 
-def _lines(described: KindFamilies, stored: Sequence[Stored]) -> dict[str, tuple[int, tuple[str, ...]]]:
-    found = {}
+def _lines(kind_families: KindFamilies, stored: Sequence[Stored]) -> dict[str, tuple[int, tuple[str, ...]]]:
+    lines = {}
     for kv in stored:
         try:
-            found[kv.key] = kv.mod_revision, described.render(msgspec.json.decode(kv.value))
+            lines[kv.key] = kv.mod_revision, kind_families.render(msgspec.json.decode(kv.value))
         except Exception:
-            # One odd object must not break the page for all others; it just gets no lines.
+            # Skip a malformed object, so that it does not break the whole page.
             log.exception("cannot render the state metrics of %s", kv.key)
-            found[kv.key] = kv.mod_revision, ("",) * len(described.families)
-    return found
+            lines[kv.key] = kv.mod_revision, ("",) * len(kind_families.families)
+    return lines
 
 
-def _joined(described: KindFamilies, index: int, every: Sequence[tuple[str, ...]]) -> bytes:
+def _family_text(kind_families: KindFamilies, index: int, object_lines: Sequence[tuple[str, ...]]) -> bytes:
     """A family's part of the page; empty for a family without samples."""
-    family = described.families[index]
-    text = "".join([lines[index] for lines in every])
+    family = kind_families.families[index]
+    text = "".join([lines[index] for lines in object_lines])
     return f"# HELP {family.name} {family.help}\n# TYPE {family.name} {family.type}\n{text}".encode() if text else b""

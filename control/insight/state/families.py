@@ -1,8 +1,8 @@
-"""How series are described: a `Family` for each name, a `KindFamilies` for each kind. Pure.
+"""Building blocks for state metrics: a `Family` for each metric name, and a `KindFamilies` for each kind.
 
-A family's `series` is a function from a document to samples: labels beyond the kind's own, and a value. A number that
-the document does not contain gives no sample; a state out of several is a sample for each, 1 for the present one, so
-that rules can name any of them.
+A family's `series` is a pure function from a document to samples. A sample has a value, and labels in addition to those
+of the kind. A missing number gives no sample. An enumeration gives a sample for every possible state, with 1 for the
+current state, so that alerting rules can refer to any state.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _BYTES: Final = ("memory", "storage", "ephemeral-storage")
 
 @dataclass(frozen=True, slots=True)
 class Family:
-    """One name."""
+    """One metric name, and the function that computes its samples."""
 
     name: str
     help: str
@@ -66,7 +66,7 @@ def format_labels(labels: Labels) -> str:
 
 
 def number(value: float) -> str:
-    """A value as Prometheus reads it; whole ones without a fraction.
+    """Format a sample's value. Whole numbers have no fraction.
 
     >>> number(3.0), number(0.25)
     ('3', '0.25')
@@ -78,46 +78,46 @@ def number(value: float) -> str:
 
 
 def at(*path: str) -> Callable[[Document], Any]:
-    """The value at a path; None if the path does not exist."""
+    """Return a function that reads the value at a path, or None if the path does not exist."""
 
     def find(document: Document) -> Any:
-        found: Any = document
+        current: Any = document
         for name in path:
-            if not isinstance(found, dict):
+            if not isinstance(current, dict):
                 return None
-            found = found.get(name)
-        return found
+            current = current.get(name)
+        return current
 
     return find
 
 
 def value(*path: str, absent: float | None = None) -> Series:
-    """The number (or boolean) at a path. Where there is none, `absent` is used; without `absent` there is no sample."""
+    """Export the number or boolean at a path. A missing value is exported as `absent`, or not at all for None."""
     find = at(*path)
 
     def series(document: Document) -> Iterable[Sample]:
-        found = find(document)
-        found = absent if found is None else found
-        return () if found is None else ((NO_LABELS, float(found)),)
+        amount = find(document)
+        amount = absent if amount is None else amount
+        return () if amount is None else ((NO_LABELS, float(amount)),)
 
     return series
 
 
 def time(*path: str) -> Series:
-    """The time at a path, in seconds since 1970."""
+    """Export the timestamp at a path as Unix time."""
     find = at(*path)
 
     def series(document: Document) -> Iterable[Sample]:
-        found = find(document)
-        return ((NO_LABELS, seconds(found)),) if found else ()
+        timestamp = find(document)
+        return ((NO_LABELS, seconds(timestamp)),) if timestamp else ()
 
     return series
 
 
 def seconds(text: str) -> float:
-    """An RFC 3339 time in seconds since 1970."""
-    found = parse_time(text)
-    return (found if found.tzinfo else found.replace(tzinfo=dt.UTC)).timestamp()
+    """Convert an RFC 3339 timestamp to Unix time."""
+    timestamp = parse_time(text)
+    return (timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=dt.UTC)).timestamp()
 
 
 def info(labels: Callable[[Document], Labels] = lambda _: NO_LABELS) -> Series:
@@ -126,34 +126,34 @@ def info(labels: Callable[[Document], Labels] = lambda _: NO_LABELS) -> Series:
 
 
 def state(label: str, states: Iterable[str], *path: str) -> Series:
-    """Which of several states the string at a path names."""
+    """Export a sample for each state, with 1 for the state at a path."""
     find, known = at(*path), tuple(states)
 
     def series(document: Document) -> Iterable[Sample]:
-        found = find(document)
-        return tuple(({label: one}, float(one == found)) for one in known) if found else ()
+        current = find(document)
+        return tuple(({label: option}, float(option == current)) for option in known) if current else ()
 
     return series
 
 
 def conditions(only: str = "", label: str = "condition") -> Series:
-    """Conditions by type with their status; with `only`, that one's status as `condition`."""
+    """Export each condition's type and status. With `only`, export that condition's status in the label `condition`."""
 
     def series(document: Document) -> Iterable[Sample]:
         for condition in at("status", "conditions")(document) or ():
             kind, status = condition.get("type", ""), str(condition.get("status", "Unknown")).lower()
             if only and kind != only:
                 continue
-            for one in STATES:
-                labels = {"condition": one} if only else {label: kind, "status": one}
-                yield labels, float(one == status)
+            for option in STATES:
+                labels = {"condition": option} if only else {label: kind, "status": option}
+                yield labels, float(option == status)
 
     return series
 
 
-def amounts(found: Mapping[str, Any] | None) -> Iterable[tuple[str, str, float]]:
-    """Resource, unit and amount of each quantity in a map; names as Prometheus allows them."""
-    for name, text in (found or {}).items():
+def amounts(quantities: Mapping[str, Any] | None) -> Iterable[tuple[str, str, float]]:
+    """Yield the sanitized resource name, the unit and the amount of each quantity."""
+    for name, text in (quantities or {}).items():
         try:
             amount = float(quantity.parse(text))
         except ValueError:
@@ -176,9 +176,9 @@ def resources(*path: str) -> Series:
 
 
 def owners(document: Document) -> Iterable[Sample]:
-    """An object's owners; one sample that says so if it has none."""
-    found = document["metadata"].get("ownerReferences") or ()
-    for owner in found:
+    """Yield a sample for each owner, or one with empty labels if the object has no owner."""
+    references = document["metadata"].get("ownerReferences") or ()
+    for owner in references:
         yield (
             {
                 "owner_kind": owner.get("kind", ""),
@@ -187,7 +187,7 @@ def owners(document: Document) -> Iterable[Sample]:
             },
             1.0,
         )
-    if not found:
+    if not references:
         yield {"owner_kind": "", "owner_name": "", "owner_is_controller": ""}, 1.0
 
 
@@ -210,7 +210,7 @@ def named_cluster(label: str) -> Callable[[Document], Labels]:
 
 
 def created(prefix: str) -> Family:
-    """When an object was made."""
+    """Return the family for an object's creation time."""
     return Family(f"{prefix}_created", "Creation time, as a Unix timestamp.", time("metadata", "creationTimestamp"))
 
 

@@ -1,4 +1,4 @@
-"""Pods' families, as kube-state-metrics names them. Pure."""
+"""The metric families of pods, named as in kube-state-metrics. Pure functions."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _condition(kind: str) -> Series:
         for condition in at("status", "conditions")(document) or ():
             if condition.get("type") == kind:
                 status = str(condition.get("status")).lower()
-                return tuple(({"condition": one}, float(one == status)) for one in STATES)
+                return tuple(({"condition": option}, float(option == status)) for option in STATES)
         return ()
 
     return series
@@ -67,8 +67,8 @@ def _unschedulable(document: Document) -> Iterable[Sample]:
 
 
 def _reason(document: Document) -> Iterable[Sample]:
-    found = at("status", "reason")(document)
-    return tuple(({"reason": one}, float(one == found)) for one in REASONS)
+    reason = at("status", "reason")(document)
+    return tuple(({"reason": option}, float(option == reason)) for option in REASONS)
 
 
 def _completion(document: Document) -> Iterable[Sample]:
@@ -90,38 +90,38 @@ def _claims(document: Document) -> Iterable[Sample]:
 # --- containers ---------------------------------------------------------------------------------------------------
 
 
-def _statuses(where: str) -> Any:
-    return lambda document: at("status", where)(document) or ()
+def _statuses(statuses_field: str) -> Any:
+    return lambda document: at("status", statuses_field)(document) or ()
 
 
-def _each(where: str, found: Any) -> Series:
-    """A sample for each container's status; `found` returns a value, or None for no sample."""
+def _per_container(statuses_field: str, value_of: Any) -> Series:
+    """Export a sample for each container status, unless `value_of` returns None."""
 
     def series(document: Document) -> Iterable[Sample]:
-        for status in _statuses(where)(document):
-            amount = found(status)
+        for status in _statuses(statuses_field)(document):
+            amount = value_of(status)
             if amount is not None:
                 yield {"container": status["name"]}, float(amount)
 
     return series
 
 
-def _why(where: str, which: str, kind: str) -> Series:
-    """Why a container is (or, `lastState`, was last) in a state."""
+def _state_reason(statuses_field: str, state_field: str, kind: str) -> Series:
+    """Export the reason of a container state. `state_field` is "state" or "lastState"."""
 
     def series(document: Document) -> Iterable[Sample]:
-        for status in _statuses(where)(document):
-            reason = ((status.get(which) or {}).get(kind) or {}).get("reason")
+        for status in _statuses(statuses_field)(document):
+            reason = ((status.get(state_field) or {}).get(kind) or {}).get("reason")
             if reason:
                 yield {"container": status["name"], "reason": reason}, 1.0
 
     return series
 
 
-def _container_info(where: str, specs: str) -> Series:
+def _container_info(statuses_field: str, spec_field: str) -> Series:
     def series(document: Document) -> Iterable[Sample]:
-        images = {spec["name"]: spec.get("image", "") for spec in document["spec"].get(specs) or ()}
-        for status in _statuses(where)(document):
+        images = {spec["name"]: spec.get("image", "") for spec in document["spec"].get(spec_field) or ()}
+        for status in _statuses(statuses_field)(document):
             yield (
                 {
                     "container": status["name"],
@@ -136,66 +136,86 @@ def _container_info(where: str, specs: str) -> Series:
     return series
 
 
-def _resources(specs: str, which: str) -> Series:
+def _resources(spec_field: str, section: str) -> Series:
     def series(document: Document) -> Iterable[Sample]:
         node = document["spec"].get("nodeName", "")
-        for spec in document["spec"].get(specs) or ():
+        for spec in document["spec"].get(spec_field) or ():
             resources: Mapping[str, Any] = spec.get("resources") or {}
-            for name, unit, amount in amounts(resources.get(which)):
+            for name, unit, amount in amounts(resources.get(section)):
                 yield {"container": spec["name"], "node": node, "resource": name, "unit": unit}, amount
 
     return series
 
 
-def _is(kind: str) -> Any:
+def _in_state(kind: str) -> Any:
     return lambda status: kind in (status.get("state") or {})
 
 
 def _started(status: Document) -> float | None:
-    found = (status.get("state", {}).get("running") or status.get("state", {}).get("terminated") or {}).get("startedAt")
-    return seconds(found) if found else None
+    started_at = (status.get("state", {}).get("running") or status.get("state", {}).get("terminated") or {}).get(
+        "startedAt"
+    )
+    return seconds(started_at) if started_at else None
 
 
 def _exit_code(status: Document) -> int | None:
-    found: int | None = (status.get("lastState", {}).get("terminated") or {}).get("exitCode")
-    return found
+    exit_code: int | None = (status.get("lastState", {}).get("terminated") or {}).get("exitCode")
+    return exit_code
 
 
-def _containers(prefix: str, where: str, specs: str) -> tuple[Family, ...]:
-    what = "the init container" if "init" in prefix else "the container"
+def _containers(prefix: str, statuses_field: str, spec_field: str) -> tuple[Family, ...]:
+    subject = "the init container" if "init" in prefix else "the container"
     return (
-        Family(f"{prefix}_info", f"Image and ID of {what}.", _container_info(where, specs)),
-        Family(f"{prefix}_status_waiting", f"Whether {what} is waiting.", _each(where, _is("waiting"))),
-        Family(f"{prefix}_status_waiting_reason", f"Reason why {what} is waiting.", _why(where, "state", "waiting")),
-        Family(f"{prefix}_status_running", f"Whether {what} is running.", _each(where, _is("running"))),
-        Family(f"{prefix}_status_terminated", f"Whether {what} has terminated.", _each(where, _is("terminated"))),
+        Family(f"{prefix}_info", f"Image and ID of {subject}.", _container_info(statuses_field, spec_field)),
         Family(
-            f"{prefix}_status_terminated_reason", f"Reason why {what} terminated.", _why(where, "state", "terminated")
+            f"{prefix}_status_waiting",
+            f"Whether {subject} is waiting.",
+            _per_container(statuses_field, _in_state("waiting")),
+        ),
+        Family(
+            f"{prefix}_status_waiting_reason",
+            f"Reason why {subject} is waiting.",
+            _state_reason(statuses_field, "state", "waiting"),
+        ),
+        Family(
+            f"{prefix}_status_running",
+            f"Whether {subject} is running.",
+            _per_container(statuses_field, _in_state("running")),
+        ),
+        Family(
+            f"{prefix}_status_terminated",
+            f"Whether {subject} has terminated.",
+            _per_container(statuses_field, _in_state("terminated")),
+        ),
+        Family(
+            f"{prefix}_status_terminated_reason",
+            f"Reason why {subject} terminated.",
+            _state_reason(statuses_field, "state", "terminated"),
         ),
         Family(
             f"{prefix}_status_last_terminated_reason",
             "Reason of the previous termination.",
-            _why(where, "lastState", "terminated"),
+            _state_reason(statuses_field, "lastState", "terminated"),
         ),
         Family(
             f"{prefix}_status_last_terminated_exitcode",
             "Exit code of the previous termination.",
-            _each(where, _exit_code),
+            _per_container(statuses_field, _exit_code),
         ),
         Family(
             f"{prefix}_status_ready",
-            f"Whether {what} is ready.",
-            _each(where, lambda status: status.get("ready", False)),
+            f"Whether {subject} is ready.",
+            _per_container(statuses_field, lambda status: status.get("ready", False)),
         ),
         Family(
             f"{prefix}_status_restarts_total",
-            f"Number of restarts of {what}.",
-            _each(where, lambda status: status.get("restartCount", 0)),
+            f"Number of restarts of {subject}.",
+            _per_container(statuses_field, lambda status: status.get("restartCount", 0)),
             COUNTER,
         ),
-        Family(f"{prefix}_state_started", "Start time, as a Unix timestamp.", _each(where, _started)),
-        Family(f"{prefix}_resource_requests", f"Resource requests of {what}.", _resources(specs, "requests")),
-        Family(f"{prefix}_resource_limits", f"Resource limits of {what}.", _resources(specs, "limits")),
+        Family(f"{prefix}_state_started", "Start time, as a Unix timestamp.", _per_container(statuses_field, _started)),
+        Family(f"{prefix}_resource_requests", f"Resource requests of {subject}.", _resources(spec_field, "requests")),
+        Family(f"{prefix}_resource_limits", f"Resource limits of {subject}.", _resources(spec_field, "limits")),
     )
 
 

@@ -27,25 +27,25 @@ from control.insight.state.families import (
 from steersman import quantity
 
 
-def _bound(which: str) -> Series:
-    """MaxSurge or maxUnavailable in pods: percentages as the controller rounds them."""
+def _bound(field: str) -> Series:
+    """Export maxSurge or maxUnavailable as a number of pods. Percentages are rounded as in the controller."""
 
     def series(document: Document) -> Iterable[Sample]:
-        found = at("spec", "strategy", "rollingUpdate", which)(document)
-        if found is None:
+        limit = at("spec", "strategy", "rollingUpdate", field)(document)
+        if limit is None:
             return
         replicas = document["spec"].get("replicas", 1)
-        if isinstance(found, str) and found.endswith("%"):
-            share = int(found[:-1]) * replicas
-            yield {}, float(-(-share // 100) if which == "maxSurge" else share // 100)
+        if isinstance(limit, str) and limit.endswith("%"):
+            share = int(limit[:-1]) * replicas
+            yield {}, float(-(-share // 100) if field == "maxSurge" else share // 100)
         else:
-            yield {}, float(found)
+            yield {}, float(limit)
 
     return series
 
 
 def _counts(prefix: str, *pairs: tuple[str, str, str]) -> tuple[Family, ...]:
-    """Numbers of the status: (suffix, field, help). What a controller leaves out is 0."""
+    """Return a family for each status counter, given as (suffix, field, help). An omitted field counts as 0."""
     return tuple(
         Family(f"{prefix}_{name}", help_text, value("status", field, absent=0)) for name, field, help_text in pairs
     )
@@ -159,8 +159,7 @@ DAEMON_SETS: Final = KindFamilies(
 )  # fmt: skip
 
 
-def _job_end(kind: str) -> Series:
-    """A job's condition, where it has it."""
+def _job_condition(kind: str) -> Series:
     return conditions(only=kind)
 
 
@@ -190,8 +189,8 @@ JOBS: Final = KindFamilies(
         Family("kube_job_status_failed", "Number of failed pods.", _job_failed),
         Family("kube_job_status_start_time", "Start time, as a Unix timestamp.", time("status", "startTime")),
         Family("kube_job_status_completion_time", "Completion time, as a Unix timestamp.", time("status", "completionTime")),
-        Family("kube_job_complete", "Whether the Job has completed.", _job_end("Complete")),
-        Family("kube_job_failed", "Whether the Job has failed.", _job_end("Failed")),
+        Family("kube_job_complete", "Whether the Job has completed.", _job_condition("Complete")),
+        Family("kube_job_failed", "Whether the Job has failed.", _job_condition("Failed")),
         Family("kube_job_owner", "Owners of the object.", owners),
     ),
 )  # fmt: skip
@@ -230,30 +229,30 @@ CRON_JOBS: Final = KindFamilies(
 
 
 def _target(document: Document) -> Labels:
-    found = document["spec"].get("scaleTargetRef") or {}
+    ref = document["spec"].get("scaleTargetRef") or {}
     return {
-        "scaletargetref_api_version": found.get("apiVersion", ""),
-        "scaletargetref_kind": found.get("kind", ""),
-        "scaletargetref_name": found.get("name", ""),
+        "scaletargetref_api_version": ref.get("apiVersion", ""),
+        "scaletargetref_kind": ref.get("kind", ""),
+        "scaletargetref_name": ref.get("name", ""),
     }
 
 
-def _metrics(where: tuple[str, str], which: str) -> Series:
+def _metrics(path: tuple[str, str], section: str) -> Series:
     """The metrics of an autoscaler: targets of the spec, or current values of the status."""
 
     def series(document: Document) -> Iterable[Sample]:
-        for metric in at(*where)(document) or ():
+        for metric in at(*path)(document) or ():
             kind = metric.get("type", "")
-            inner: dict[str, Any] = metric.get(kind[:1].lower() + kind[1:]) or {}
-            name = inner.get("name") or (inner.get("metric") or {}).get("name", "")
+            source: dict[str, Any] = metric.get(kind[:1].lower() + kind[1:]) or {}
+            name = source.get("name") or (source.get("metric") or {}).get("name", "")
             for target, field in (
                 ("utilization", "averageUtilization"),
                 ("average", "averageValue"),
                 ("value", "value"),
             ):
-                found = (inner.get(which) or {}).get(field)
-                if found is not None:
-                    yield {"metric_name": name, "metric_target_type": target}, float(quantity.parse(found))
+                amount = (source.get(section) or {}).get(field)
+                if amount is not None:
+                    yield {"metric_name": name, "metric_target_type": target}, float(quantity.parse(amount))
 
     return series
 

@@ -125,10 +125,10 @@ def _from_trash(
 
 
 def _without_data(entry: Inverse, cause: str) -> Inverse:
-    about = entry.step.object
+    reference = entry.step.object
     return entry.with_step(
         error=f"its data cannot be brought back, so the recreated claim stays Pending: {cause}. Restore a backup with "
-        f"`steer backup restore --claim {about.namespace}/{about.name}`"
+        f"`steer backup restore --claim {reference.namespace}/{reference.name}`"
     )
 
 

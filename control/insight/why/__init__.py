@@ -4,18 +4,18 @@
         does not exist      absent.py, deletion.py      who deleted it, or that it was never created
         being deleted       deletion.py                 what blocks the deletion
         pods                pods.py, containers.py, probes.py, placement.py, configuration.py
-        their logs          clues.py, dependencies.py
-        since when          since.py                    what changed before it broke
-        workloads            workloads.py, jobs.py, autoscalers.py, refusals.py
-        networking           services.py, listeners.py, connections.py, ingresses.py, gateways.py
+        container logs      clues.py, dependencies.py
+        recent changes      since.py                    what changed before the object broke
+        workloads           workloads.py, jobs.py, autoscalers.py, refusals.py
+        networking          services.py, listeners.py, connections.py, ingresses.py, gateways.py
         from a pod          clients.py, resolution.py   follows a real connection
-    answer_url(view, url)   urls.py, requests.py        follows a real request
         volumes, nodes      claims.py, nodes.py, podnetwork.py
-        anything else       anything.py                 conditions and events
-    overview.answer(view)                               the same for every object, grouped by cause
+        any other kind      anything.py                 conditions and events
+    answer_url(view, url)   urls.py, requests.py        follows a real request
+    overview.answer(view)   overview.py                 the problems of all objects, grouped by cause
 
-Rules are functions from a `View` to explanations; the most severe becomes the sentence, the others are listed below it.
-A rule must say what it knows and nothing more: an answer that is wrong costs more than "I don't know".
+A rule is a function from a `View` to explanations. The most severe explanation becomes the sentence, and the others are
+listed below it. A rule must not guess, because a wrong answer costs more than "I don't know".
 """
 
 from __future__ import annotations
@@ -85,36 +85,36 @@ EXAMINERS: Final[dict[type[KubeObject], Examine]] = {
 
 
 def answer(view: View, resource: Resource, namespace: str, name: str, *, since: int = 0, client: str = "") -> Answer:
-    """Why an object is as it is, or why it is not there.
+    """Explain the state of an object, or why it does not exist.
 
-    Answered first, if requested: what changed after the revision `since`, and whether a Service answers the pod
-    `client` ("NAME" or "NAMESPACE/NAME").
+    With `since`, the answer starts with the changes after that revision. With `client` ("NAME" or "NAMESPACE/NAME"), it
+    says whether that pod can reach the Service.
     """
     document = view.get(f"{resource.api_version}/{resource.kind}", namespace, name)
     notes: list[Finding] = []
     if document is None:
-        state, one = absent.examine(view, resource, namespace, name)
-        found = [one]
+        state, absence = absent.examine(view, resource, namespace, name)
+        results = [absence]
     else:
-        found = [changed.examine(view, resource, document, since)] if since else []
+        results = [changed.examine(view, resource, document, since)] if since else []
         if client:
-            found += clients.follow(view, types.Service.from_dict(document), client)
+            results += clients.follow(view, types.Service.from_dict(document), client)
         else:
-            found += explanations(view, resource, document)
-        state = _state(found[0])
+            results += explanations(view, resource, document)
+        state = _state(results[0])
         notes = [checks.checked(view, resource.kind)] if state == "fine" and not client else []
         notes += _notes(view, resource, document)
-    return _answer(view, resource, namespace, name, state, found, notes)
+    return _answer(view, resource, namespace, name, state, results, notes)
 
 
 def answer_url(view: View, url: Url, namespace: str) -> Answer:
-    """What happens to a GET request for a URL. The answer's object is the Ingress or route that it concerns, if any."""
+    """Trace a GET request for a URL. The answer's object is the matching Ingress or route, if any."""
     document, steps = urls.follow(view, url, namespace)
     resource = view.resource(f"{document['apiVersion']}/{document['kind']}" if document else urls.INGRESS)
     assert resource is not None
     metadata = document["metadata"] if document else {"namespace": namespace, "name": ""}
-    about = _answer(view, resource, metadata["namespace"], metadata["name"], _state(steps[0]), steps, [])
-    return structs.replace(about, answer=steps[0].sentence(str(url)).replace(steps[0].remedy, about.remedy))
+    result = _answer(view, resource, metadata["namespace"], metadata["name"], _state(steps[0]), steps, [])
+    return structs.replace(result, answer=steps[0].sentence(str(url)).replace(steps[0].remedy, result.remedy))
 
 
 def _state(explanation: Explanation) -> str:
@@ -129,15 +129,15 @@ def explanations(view: View, resource: Resource, document: Document) -> list[Exp
 
 
 def refused(view: View, resource: Resource, namespace: str, name: str, verb: str, message: str) -> Answer:
-    """What is behind the refusal of a write or a right; without a message, that there is none."""
-    about = ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name)
-    what = f"{resource.plural}{f' {name}' if name else ''}{f' in namespace {namespace}' if namespace else ''}"
+    """Explain why the API rejected a request with `message`. An empty message means that the request is allowed."""
+    reference = ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name)
+    target = f"{resource.plural}{f' {name}' if name else ''}{f' in namespace {namespace}' if namespace else ''}"
     if not message:
-        return Answer(object=about, state="fine", answer=f"You may {verb} {what}.", revision=view.revision)
+        return Answer(object=reference, state="fine", answer=f"You may {verb} {target}.", revision=view.revision)
     cause, remedy = refusals.reason(view, namespace, message)
     remedy = in_namespace(remedy, namespace)
     return Answer(
-        object=about,
+        object=reference,
         state="wrong",
         answer=f"The request is rejected because {cause}{f'; {remedy}' if remedy else ''}.",
         cause=cause,
@@ -176,18 +176,20 @@ def _examine(view: View, resource: Resource, document: Document) -> Iterator[Exp
 
 
 def _notes(view: View, resource: Resource, document: Document) -> Iterator[Finding]:
-    """What else people ask: why there, and who made it so."""
+    """Yield background findings: why a pod is on its node, who created the object, and who last changed it."""
     metadata = document["metadata"]
     if resource.kind == "Pod":
         yield from pods.notes(view, types.Pod.from_dict(document))
     writes = view.current_writes(resource, metadata.get("namespace", ""), metadata["name"])
     if writes and writes[-1].kv.create_revision == writes[-1].kv.mod_revision:
-        made = story.story(view, resource, metadata.get("namespace", ""), metadata["name"], writes[-1].kv.mod_revision)
-        if made is not None:
-            yield made
-    last = story.author(view, resource, metadata.get("namespace", ""), metadata["name"])
-    if last is not None and writes and last.revision != writes[-1].kv.mod_revision:
-        yield last
+        creation = story.story(
+            view, resource, metadata.get("namespace", ""), metadata["name"], writes[-1].kv.mod_revision
+        )
+        if creation is not None:
+            yield creation
+    last_change = story.author(view, resource, metadata.get("namespace", ""), metadata["name"])
+    if last_change is not None and writes and last_change.revision != writes[-1].kv.mod_revision:
+        yield last_change
 
 
 def _answer(
@@ -196,17 +198,17 @@ def _answer(
     namespace: str,
     name: str,
     state: str,
-    found: list[Explanation],
+    results: list[Explanation],
     notes: list[Finding],
 ) -> Answer:
-    first, *rest = (replace(explanation, remedy=in_namespace(explanation.remedy, namespace)) for explanation in found)
+    first, *rest = (replace(explanation, remedy=in_namespace(explanation.remedy, namespace)) for explanation in results)
     subject = f"{resource.kind} {name}"
-    also = [
-        Finding(text=one.sentence("it").removesuffix("."), findings=one.findings)
-        for one in rest
-        if one.cause != first.cause and not (one.grade is Grade.FINE and first.grade is Grade.WRONG)
+    secondary = [
+        Finding(text=explanation.sentence("it").removesuffix("."), findings=explanation.findings)
+        for explanation in rest
+        if explanation.cause != first.cause and not (explanation.grade is Grade.FINE and first.grade is Grade.WRONG)
     ]
-    findings = list(dict.fromkeys((*first.findings, *also, *notes)))
+    findings = list(dict.fromkeys((*first.findings, *secondary, *notes)))
     return Answer(
         object=ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name),
         state=state,

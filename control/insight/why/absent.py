@@ -12,13 +12,13 @@ from steersman.answers import Finding
 
 
 def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[str, Explanation]:
-    """The answer's state, and why there is no such object."""
+    """Return the answer's state, and the explanation of why the object does not exist."""
     writes = view.writes(resource, namespace, name)
     if writes and writes[0].deleted:
         return "gone", deletion.gone(view, resource, namespace, name, writes)
     kind = f"{resource.api_version}/{resource.kind}"
-    place = f" in namespace {namespace}" if namespace else ""
-    state = f"does not exist{place}"
+    scope = f" in namespace {namespace}" if namespace else ""
+    state = f"does not exist{scope}"
     if namespace and view.is_missing("Namespace", "", namespace):
         return "wrong", Explanation(
             grade=Grade.WRONG,
@@ -27,19 +27,19 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
             remedy=f"choose another namespace with -n, or create it: steer create namespace {namespace}",
         )
     if namespace:
-        elsewhere = [one["metadata"]["namespace"] for one in view.list(kind) if one["metadata"]["name"] == name]
-        if elsewhere:
+        other_namespaces = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]
+        if other_namespaces:
             return "wrong", Explanation(
                 grade=Grade.WRONG,
                 state=state,
-                cause=f"it is in namespace {listed(elsewhere)}",
-                remedy=f"try again with -n {elsewhere[0]}",
+                cause=f"it is in namespace {listed(other_namespaces)}",
+                remedy=f"try again with -n {other_namespaces[0]}",
             )
-    there = [one["metadata"]["name"] for one in view.list(kind, namespace)]
-    near = get_close_matches(name, there, 3, 0.6)
-    remedy = f"did you mean {listed(near)}?" if near else ""
-    findings = [Finding(text=f"{resource.plural}{place}: {listed(there, 10)}")]
-    if not near:
+    existing_names = [obj["metadata"]["name"] for obj in view.list(kind, namespace)]
+    similar_names = get_close_matches(name, existing_names, 3, 0.6)
+    remedy = f"did you mean {listed(similar_names)}?" if similar_names else ""
+    findings = [Finding(text=f"{resource.plural}{scope}: {listed(existing_names, 10)}")]
+    if not similar_names:
         others = [
             label(other.singular, name)
             for other in view.kinds()

@@ -32,35 +32,37 @@ PROBLEM_CONDITIONS: Final = (
 
 
 def examine(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
-    """What an object's conditions and events say."""
-    about = PartialObject.from_dict(document)
-    wrong = [one for one in conditions_of(document.get("status")) if _is_bad(one)]
-    warned = warnings(view, about)
+    """Explain an object from its conditions and events."""
+    obj = PartialObject.from_dict(document)
+    bad_conditions = [condition for condition in conditions_of(document.get("status")) if _is_bad(condition)]
+    recent_warnings = warnings(view, obj)
     if resource.kind in ("ConfigMap", "Secret"):
-        yield from _unseen_change(view, resource, document)
-    for one in wrong[:3]:
-        message = str(one.get("message") or one.get("reason") or "the condition has no message")
+        yield from _outdated_in_pods(view, resource, document)
+    for condition in bad_conditions[:3]:
+        message = str(condition.get("message") or condition.get("reason") or "the condition has no message")
         yield Explanation(
             grade=Grade.WRONG,
-            state=f"has the condition {one['type']}={one['status']}",
+            state=f"has the condition {condition['type']}={condition['status']}",
             cause=message[:1].lower() + message[1:].rstrip("."),
-            findings=warned,
+            findings=recent_warnings,
         )
-    if not wrong and warned:
+    if not bad_conditions and recent_warnings:
         yield Explanation(
             grade=Grade.WAITING,
             state="has warnings",
-            cause=warned[0].text,
-            findings=warned,
+            cause=recent_warnings[0].text,
+            findings=recent_warnings,
             remedy="see the events below",
         )
-    if not wrong and not warned:
-        fine = [f"{one['type']}={one['status']}" for one in conditions_of(document.get("status"))]
-        findings = [Finding(text=f"conditions: {listed(fine, 5)}")] if fine else []
+    if not bad_conditions and not recent_warnings:
+        good_conditions = [
+            f"{condition['type']}={condition['status']}" for condition in conditions_of(document.get("status"))
+        ]
+        findings = [Finding(text=f"conditions: {listed(good_conditions, 5)}")] if good_conditions else []
         if resource.kind in ("ConfigMap", "Secret"):
-            users = [pod.name for pod in _users(view, resource, document)]
+            users = [pod.name for pod in _referring_pods(view, resource, document)]
             findings.append(Finding(text=f"used by pod {listed(users)}" if users else "no pod uses it"))
-        if (changed := author(view, resource, about.namespace, about.name)) is not None:
+        if (changed := author(view, resource, obj.namespace, obj.name)) is not None:
             findings.append(changed)
         yield Explanation(grade=Grade.FINE, state="has no known problems", findings=tuple(findings))
 
@@ -72,17 +74,17 @@ def _is_bad(condition: Document) -> bool:
     return bool(condition.get("status") == ("True" if bad else "False"))
 
 
-def _unseen_change(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
+def _outdated_in_pods(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
     """The pods that still run with an earlier version of a ConfigMap or Secret."""
     origin = label(resource.kind, document["metadata"]["name"])
-    for pod in _users(view, resource, document)[: pods.MAX_EXAMINED_PODS]:
-        for explanation in configuration.outdated(view, pod, pods.place_of(view, pod)):
+    for pod in _referring_pods(view, resource, document)[: pods.MAX_EXAMINED_PODS]:
+        for explanation in configuration.outdated(view, pod, pods.workload_of(view, pod)):
             if explanation.origin == origin:
                 yield explanation.behind(f"is outdated in pod {pod.name}")
 
 
-def _users(view: View, resource: Resource, document: Document) -> list[Pod]:
-    """The pods that name a ConfigMap or Secret."""
+def _referring_pods(view: View, resource: Resource, document: Document) -> list[Pod]:
+    """Return the pods that refer to a ConfigMap or Secret."""
     names = config_map_names if resource.kind == "ConfigMap" else secret_names
     metadata = document["metadata"]
     return [pod for pod in view.list(Pod, metadata["namespace"]) if metadata["name"] in names(pod)]

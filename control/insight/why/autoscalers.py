@@ -1,4 +1,4 @@
-"""Why an autoscaler scales, or does not."""
+"""Explains the scaling decisions of a HorizontalPodAutoscaler."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from steersman.types.meta import Condition, LabelSelector
 
 
 def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explanation]:
-    """Why an autoscaler keeps the number of pods that it does."""
-    conditions = {one.type: one for one in autoscaler.status.conditions}
+    """Explain an autoscaler's current replica count."""
+    conditions = {condition.type: condition for condition in autoscaler.status.conditions}
     target = autoscaler.spec.scale_target_ref
-    what = f"{target.kind} {target.name}"
-    findings = (_measured(autoscaler), *(_finding_of(one) for one in conditions.values()))
-    able, active, limited = (conditions.get(one) for one in ("AbleToScale", "ScalingActive", "ScalingLimited"))
+    workload = f"{target.kind} {target.name}"
+    findings = (_replica_counts(autoscaler), *(_finding_of(condition) for condition in conditions.values()))
+    able, active, limited = (conditions.get(name) for name in ("AbleToScale", "ScalingActive", "ScalingLimited"))
     status = autoscaler.status
     if able is None and active is None:
         yield Explanation(
@@ -34,7 +34,7 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
         yield Explanation(
             grade=Grade.WRONG,
             state="cannot scale",
-            cause=f"its target {what} does not exist" if missing else able.message,
+            cause=f"its target {workload} does not exist" if missing else able.message,
             remedy=f"fix scaleTargetRef: steer edit {label('hpa', autoscaler.name)}",
             findings=findings,
         )
@@ -47,7 +47,7 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
         count = autoscaler.spec.max_replicas if bound == "maxReplicas" else autoscaler.spec.min_replicas
         yield Explanation(
             grade=Grade.PAST,
-            state=f"keeps {what} at {count} pods",
+            state=f"keeps {workload} at {count} pods",
             cause=(
                 f"the metrics call for {'more' if bound == 'maxReplicas' else 'fewer'} pods, but its {bound} is {count}"
             ),
@@ -55,9 +55,9 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
             findings=findings,
         )
         return
-    waits = able is not None and able.reason in ("ScaleDownStabilized", "ScaleUpStabilized", "BackoffBoth")
-    state = f"keeps {what} at {status.current_replicas} pods"
-    if waits and able is not None:
+    is_stabilizing = able is not None and able.reason in ("ScaleDownStabilized", "ScaleUpStabilized", "BackoffBoth")
+    state = f"keeps {workload} at {status.current_replicas} pods"
+    if is_stabilizing and able is not None:
         yield Explanation(grade=Grade.WAITING, state=state, cause=able.message, findings=findings)
         return
     yield Explanation(
@@ -72,46 +72,48 @@ def _inactive(
     view: View, autoscaler: HorizontalPodAutoscaler, active: Condition, findings: tuple[Finding, ...]
 ) -> Explanation:
     target = autoscaler.spec.scale_target_ref
-    state, what = "cannot scale", label(target.kind, target.name)
+    state, workload = "cannot scale", label(target.kind, target.name)
     if active.reason == "ScalingDisabled":
         return Explanation(
             grade=Grade.WRONG,
             state=state,
             cause=f"{target.kind} {target.name} is scaled to 0, which disables autoscaling",
-            remedy=f"scale it up: steer scale {what} --replicas 1",
+            remedy=f"scale it up: steer scale {workload} --replicas 1",
             findings=findings,
         )
     if "missing request for" in active.message or active.reason == "FailedGetResourceMetric":
         kind = f"{target.api_version}/{target.kind}" if target.api_version else target.kind
         document = view.get(kind, autoscaler.namespace, target.name) or {"spec": {}}
         selector = document["spec"].get("selector") or {}
-        found = view.list(Pod, autoscaler.namespace, from_label_selector(LabelSelector.from_dict(selector)))
+        pods = view.list(Pod, autoscaler.namespace, from_label_selector(LabelSelector.from_dict(selector)))
         for metric in autoscaler.spec.metrics:
             resource = metric.resource.name if metric.resource is not None else ""
-            bare = [
-                one.name
-                for pod in found
-                for one in pod.spec.containers
-                if resource and resource not in one.resources.requests and resource not in one.resources.limits
+            without_request = [
+                container.name
+                for pod in pods
+                for container in pod.spec.containers
+                if resource
+                and resource not in container.resources.requests
+                and resource not in container.resources.limits
             ]
-            if bare:
+            if without_request:
                 amount = "100m" if resource == "cpu" else "128Mi"
                 return Explanation(
                     grade=Grade.WRONG,
                     state=state,
                     cause=(
-                        f"container {listed(dict.fromkeys(bare))} has no {resource} request, so its utilization "
+                        f"container {listed(dict.fromkeys(without_request))} has no {resource} request, so its utilization "
                         "cannot be computed"
                     ),
-                    remedy=f"set a request: steer set resources {what} --requests {resource}={amount}",
+                    remedy=f"set a request: steer set resources {workload} --requests {resource}={amount}",
                     findings=findings,
                 )
-        if not any(pod.ready for pod in found):
+        if not any(pod.ready for pod in pods):
             return Explanation(
                 grade=Grade.WRONG,
                 state=state,
                 cause=f"no pod of {target.kind} {target.name} is ready, so there are no metrics",
-                remedy=f"find out why: steer why {what}",
+                remedy=f"find out why: steer why {workload}",
                 findings=findings,
             )
     remedies = {
@@ -134,7 +136,7 @@ def _finding_of(condition: Condition) -> Finding:
     return Finding(text=text, time=condition.last_transition_time)
 
 
-def _measured(autoscaler: HorizontalPodAutoscaler) -> Finding:
+def _replica_counts(autoscaler: HorizontalPodAutoscaler) -> Finding:
     spec, status = autoscaler.spec, autoscaler.status
     return Finding(
         text=(

@@ -46,7 +46,7 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
 
 
 def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Explanation]:
-    """The same for the claims of a pod."""
+    """Yield an explanation for each named claim that is full, is not writable, or waits for its expansion."""
     for name in sorted(names):
         claim = view.get(PersistentVolumeClaim, namespace, name)
         if claim is not None and (shortage := _not_writable(claim) or of_claim(view, claim)):

@@ -29,7 +29,7 @@ def latest_events(view: View, namespace: str, uid: str) -> dict[str, tuple[Event
 
 
 def examine(view: View, namespace: str, uid: str) -> Iterator[Explanation]:
-    """The certificates that are being ordered or have failed, unless their Secret is now somebody else's."""
+    """Explain pending and failed certificate orders. Skip Secrets that the issuer no longer manages."""
     for name, (event, text) in latest_events(view, namespace, uid).items():
         secret = view.get(Secret, namespace, name)
         if event.reason == ISSUED or is_foreign(secret):
@@ -56,17 +56,17 @@ def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:
 
 
 def presented(view: View, certificate: Certificate, host: str, namespace: str) -> Explanation:
-    """What clients make of the certificate that a proxy has for a host. A fine explanation has a finding."""
-    place, _, name = certificate.secret.partition("/")
-    visible = place == namespace or view.get(Secret, place, name) is not None
+    """Check whether clients would accept the proxy's certificate for a host. A FINE result has a finding."""
+    secret_namespace, _, name = certificate.secret.partition("/")
+    visible = secret_namespace == namespace or view.get(Secret, secret_namespace, name) is not None
     secret = f"Secret {name}" if visible else "a Secret of another namespace"
     subject = f"the certificate in {secret}"
-    command = f"steer create secret tls {name} -n {place} --cert FILE --key FILE"
+    command = f"steer create secret tls {name} -n {secret_namespace} --cert FILE --key FILE"
     renew = f"replace it: {command} --dry-run=client -o yaml | steer apply -f -" if visible else ""
     if not certificate.secret:
         cause, remedy = f"no certificate is configured for {host}", "list the host and a Secret in the TLS settings"
     elif not certificate.exists:
-        cause = f"{secret} does not exist" + (f" in namespace {place}" if visible else "")
+        cause = f"{secret} does not exist" + (f" in namespace {secret_namespace}" if visible else "")
         remedy = f"create it: {command}" if visible else ""
     elif not certificate.usable or certificate.not_before is None or certificate.not_after is None:
         cause, remedy = f"{secret} has no certificate with a matching key (RSA of 2048 bits or more, or ECDSA)", renew

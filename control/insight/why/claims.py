@@ -20,13 +20,13 @@ STATE: Final = "is not bound"
 
 
 def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | None:
-    """The first trouble with a pod's claims."""
+    """Return the first problem with a pod's claims, or None."""
     for name in names:
         claim = view.get(PersistentVolumeClaim, namespace, name)
         if claim is None:
             if view.is_missing(PersistentVolumeClaim, namespace, name):
-                there = [one.name for one in view.list(PersistentVolumeClaim, namespace)]
-                hint = f" (existing claims: {listed(there)})" if there else ""
+                existing_names = [other.name for other in view.list(PersistentVolumeClaim, namespace)]
+                hint = f" (existing claims: {listed(existing_names)})" if existing_names else ""
                 return Explanation(
                     grade=Grade.WRONG,
                     state=STATE,
@@ -34,30 +34,30 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
                     remedy="create it, or fix the claim name in the pod",
                 )
             continue
-        found = next((one for one in _binding(view, claim) if one.grade < Grade.PAST), None)
-        if found is not None:
-            return replace(found, origin=label(claim.KIND, name))
+        problem = next((result for result in _binding(view, claim) if result.grade < Grade.PAST), None)
+        if problem is not None:
+            return replace(problem, origin=label(claim.KIND, name))
     return None
 
 
 def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> tuple[str, str] | None:
-    """Cause and remedy, if a pod's claims tie it to a node that does not take it."""
+    """Return the cause and the remedy if a claim ties an unschedulable pod to a single node."""
     for name in names:
         claim = view.get(PersistentVolumeClaim, namespace, name)
         volume = view.get(PersistentVolume, "", claim.spec.volume_name) if claim is not None else None
-        if volume is None or not (place := _only_node(volume)):
+        if volume is None or not (node_name := _only_node(volume)):
             continue
-        cause, node = f"the volume of its claim {name} is on node {place}", view.get(Node, "", place)
+        cause, node = f"the volume of its claim {name} is on node {node_name}", view.get(Node, "", node_name)
         if node is None:
-            return f"{cause}, which is not in the cluster", f"rejoin node {place}, or {_restore(namespace, name)}"
+            return f"{cause}, which is not in the cluster", f"rejoin node {node_name}, or {_restore(namespace, name)}"
         if node.spec.unschedulable:
-            remedy = f"uncordon the node: steer uncordon {place}"
+            remedy = f"uncordon the node: steer uncordon {node_name}"
             if node_of(volume):
                 remedy = f"move the volume with `steer volume move {name} -n {namespace}`, or {remedy}"
             return f"{cause}, which is cordoned", remedy
         if not node.ready:
-            return f"{cause}, which is not Ready", f"check the node: steer why node/{place}"
-        return f"{cause}, where the pod cannot be scheduled", f"see the scheduler's other reasons for node {place}"
+            return f"{cause}, which is not Ready", f"check the node: steer why node/{node_name}"
+        return f"{cause}, where the pod cannot be scheduled", f"see the scheduler's other reasons for node {node_name}"
     return None
 
 
@@ -77,7 +77,7 @@ def _only_node(volume: PersistentVolume) -> str:
 
 
 def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
-    """Why a claim is as it is."""
+    """Explain a claim's binding and any lack of space."""
     yield from _binding(view, claim)
     if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
         yield shortage
@@ -134,9 +134,11 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         yield Explanation(grade=Grade.WRONG, state=state, cause=cause, findings=_users(view, claim))
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
-        place = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""
+        on_node = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""
         yield Explanation(
-            grade=Grade.FINE, state=f"is bound to volume {claim.spec.volume_name}{place}", findings=_users(view, claim)
+            grade=Grade.FINE,
+            state=f"is bound to volume {claim.spec.volume_name}{on_node}",
+            findings=_users(view, claim),
         )
     elif named := of_named_volume(view, claim):
         yield Explanation(
@@ -149,14 +151,14 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
 def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
     name = claim.spec.storage_class_name
     subject = f"PersistentVolumeClaim {claim.name}"
-    notes = (*warnings(view, claim), *_unfit(view, claim))
+    notes = (*warnings(view, claim), *_volume_mismatches(view, claim))
     if not name or not _is_provisioned(view, name):
         nearest = _nearest_volume(view, claim)
         if nearest is not None:
             return replace(nearest, findings=notes)
     storage_class = view.get(StorageClass, "", name) if name else None
     if name and storage_class is None and view.is_missing(StorageClass, "", name):
-        classes = [one.name for one in view.list(StorageClass)]
+        classes = [existing.name for existing in view.list(StorageClass)]
         return Explanation(
             grade=Grade.WRONG,
             state=STATE,
@@ -187,7 +189,7 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             remedy="create a matching volume, or use a StorageClass with a provisioner",
             findings=notes,
         )
-    failed = next((one for one in notes if one.text.startswith("ProvisioningFailed")), None)
+    failed = next((note for note in notes if note.text.startswith("ProvisioningFailed")), None)
     if failed is not None:
         if "access mode" in failed.text:
             subject += f", which requests {listed(claim.spec.access_modes)}"
@@ -198,20 +200,20 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             remedy=f"fix the claim or StorageClass {name}",
             findings=notes,
         )
-    who = "the cluster" if storage_class.provisioner == PROVISIONER else storage_class.provisioner
+    provisioner = "the cluster" if storage_class.provisioner == PROVISIONER else storage_class.provisioner
     return Explanation(
         grade=Grade.WAITING,
         state=STATE,
-        cause=f"{who} has not provisioned a volume for {subject} yet",
+        cause=f"{provisioner} has not provisioned a volume for {subject} yet",
         remedy=""
         if storage_class.provisioner == PROVISIONER
-        else f"if this persists, check that the driver {who} is running",
+        else f"if this persists, check that the driver {provisioner} is running",
         findings=notes,
     )
 
 
 def _of_hidden_class(view: View, claim: PersistentVolumeClaim, notes: tuple[Finding, ...]) -> Explanation:
-    """Only the claim's events can explain it to a user who may not read its StorageClass."""
+    """Explain an unbound claim from its events, for a user who may not read its StorageClass."""
     reason = notes[0].text if notes else f"you may not read its StorageClass {claim.spec.storage_class_name}"
     remedy = f"ask an administrator to run `steer why pvc/{claim.name} -n {claim.namespace}`"
     is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
@@ -256,16 +258,16 @@ def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | N
     return Explanation(grade=Grade.WRONG, state=STATE, cause=reasons[0][0], remedy=reasons[0][1]) if reasons else None
 
 
-def _unfit(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
-    """Why the volumes that there are do not suit a claim."""
-    found = []
+def _volume_mismatches(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
+    """Describe up to three unclaimed volumes that do not match a claim."""
+    findings = []
     for volume in view.list(PersistentVolume):
-        held = volume.spec.claim_ref
-        if held is not None and held.uid:
+        claim_ref = volume.spec.claim_ref
+        if claim_ref is not None and claim_ref.uid:
             continue
-        if why := unfit(volume, claim):
-            found.append(Finding(text=f"PersistentVolume {volume.name} does not match: {why}"))
-    return tuple(found[:3])
+        if mismatch := unfit(volume, claim):
+            findings.append(Finding(text=f"PersistentVolume {volume.name} does not match: {mismatch}"))
+    return tuple(findings[:3])
 
 
 def _users(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
@@ -274,9 +276,9 @@ def _users(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
 
 
 def examine_volume(view: View, volume: PersistentVolume) -> Iterator[Explanation]:
-    """Why a volume is as it is."""
-    held = volume.spec.claim_ref
-    claim = f"{held.namespace}/{held.name}" if held is not None else ""
+    """Explain the phase of a PersistentVolume."""
+    claim_ref = volume.spec.claim_ref
+    claim = f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else ""
     match volume.status.phase:
         case "Released":
             yield Explanation(

@@ -20,7 +20,7 @@ from steersman.types.core import ServicePort
 
 
 def follow(view: View, service: Service, client_name: str) -> list[Explanation]:
-    """The steps that fail, the first one first, or else what was checked. The client is "NAME" or "NAMESPACE/NAME"."""
+    """Return the failed steps, most severe first, or else a summary. The client is "NAME" or "NAMESPACE/NAME"."""
     namespace, _, name = client_name.rpartition("/")
     namespace = namespace or service.namespace
     client = view.get(Pod, namespace, name)
@@ -159,7 +159,7 @@ class _Connection:
         return through_service, direct
 
     def _to_pod(self, pod: Pod, port: ServicePort, outcome: Outcome | None, *, listens: bool) -> Explanation | None:
-        """Why the client does not get as far as a pod's socket."""
+        """Explain why the client cannot reach a pod's socket."""
         if outcome is Outcome.CONNECTED:
             return None
         client, number = self._client, listeners.target_port(pod, port)

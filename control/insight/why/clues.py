@@ -32,12 +32,12 @@ _PATH: Final = re.compile(r"(?<![\w/:.])/[\w./-]*\w")
 
 
 class Failure(NamedTuple):
-    """A container and the error that it logged. `place` is the object that defines the container."""
+    """A container and the error that it logged. `workload` defines the container, such as "deployment/web"."""
 
     view: View
     pod: Pod
     container: Container
-    place: str
+    workload: str
     line: str
 
 
@@ -94,16 +94,16 @@ def _read_only(failure: Failure) -> Clue | None:
                 "copy the files to an emptyDir in an init container, and change them there",
             )
         if mount.read_only:
-            return Clue(f"{mount.mount_path} is mounted with readOnly", how_to_fix(failure.place, "the mount"))
+            return Clue(f"{mount.mount_path} is mounted with readOnly", how_to_fix(failure.workload, "the mount"))
     elif context is not None and context.read_only_root_filesystem:
         return Clue(
             "it has readOnlyRootFilesystem",
-            how_to_fix(failure.place, f"its volumes so that {path or 'that path'} is in an emptyDir"),
+            how_to_fix(failure.workload, f"its volumes so that {path or 'that path'} is in an emptyDir"),
         )
     return None
 
 
-def hidden_file(view: View, pod: Pod, container: Container, place: str, path: str) -> Clue | None:
+def hidden_file(view: View, pod: Pod, container: Container, workload: str, path: str) -> Clue | None:
     """Why a path is missing, if it is in a ConfigMap or Secret volume that has no such file."""
     mount, volume = mount_of(pod, container, path) or (None, None)
     if mount is None or volume is None or (path == mount.mount_path and not mount.sub_path):
@@ -116,12 +116,12 @@ def hidden_file(view: View, pod: Pod, container: Container, place: str, path: st
         return Clue(
             f"the subPath {mount.sub_path} is not a key of {use.kind} {use.name} (it has {listed(sorted(keys))}), so "
             f"{mount.mount_path} is an empty directory",
-            how_to_fix(place, "the subPath"),
+            how_to_fix(workload, "the subPath"),
         )
     return Clue(
         f"{use.kind} {use.name} is mounted at {mount.mount_path}, hides the image's files there, and has only "
         f"{listed(sorted(keys))}",
-        f"add the key, or {how_to_fix(place, 'the mount to single files with subPath')}",
+        f"add the key, or {how_to_fix(workload, 'the mount to single files with subPath')}",
     )
 
 
@@ -151,7 +151,7 @@ def _missing_file(failure: Failure) -> Clue | None:
     files = [mount.mount_path for mount in failure.container.volume_mounts if mount.sub_path]
     unnamed = files if "is a directory" in failure.line.lower() else []  # this error often lacks the path
     paths = _PATH.findall(failure.line)[-1:] or unnamed
-    clues = (hidden_file(failure.view, failure.pod, failure.container, failure.place, path) for path in paths)
+    clues = (hidden_file(failure.view, failure.pod, failure.container, failure.workload, path) for path in paths)
     return next(filter(None, clues), None)
 
 
@@ -171,7 +171,7 @@ def _permission(failure: Failure) -> Clue | None:
     mode = f", and volume {volume.name} has the defaultMode {files.default_mode:04o}" if files is not None else ""
     return Clue(
         f"it runs as user {user} without an fsGroup{mode}",
-        how_to_fix(failure.place, f"the pod's securityContext.fsGroup to {user}"),
+        how_to_fix(failure.workload, f"the pod's securityContext.fsGroup to {user}"),
     )
 
 
@@ -196,7 +196,7 @@ def _service_link(failure: Failure) -> Clue | None:
             variable = f"{service.name.upper().replace('-', '_')}_PORT"
             return Clue(
                 f"Service {service.name} sets the variable {variable} to that URL",
-                how_to_fix(failure.place, "enableServiceLinks to false"),
+                how_to_fix(failure.workload, "enableServiceLinks to false"),
             )
     return None
 
@@ -233,7 +233,7 @@ def _host_resolver(failure: Failure) -> Clue | None:
     )
     return Clue(
         f"with {setting}, it uses the node's DNS servers, which do not know Services",
-        how_to_fix(failure.place, f"dnsPolicy to {policy}"),
+        how_to_fix(failure.workload, f"dnsPolicy to {policy}"),
     )
 
 

@@ -20,7 +20,7 @@ UNREACHABLE = "is unreachable"
 
 
 def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> Iterator[Explanation]:
-    """Policies that let nobody, or not everybody, reach the ports of a Service."""
+    """Explain the NetworkPolicies that block a Service's ports for some or all clients."""
     if not pods or pods[0].spec.host_network:
         return
     pod = pods[0]
@@ -38,17 +38,17 @@ def blocked(view: View, ports: Sequence[ServicePort], pods: Sequence[Pod]) -> It
                 remedy="allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it",
             )
         elif all(rule.peers is not None for rule in opening):
-            who = listed(_peer(peer) for rule in opening for peer in rule.peers or ())
+            peers = listed(_describe_peer(peer) for rule in opening for peer in rule.peers or ())
             yield Explanation(
                 grade=Grade.PAST,
                 state="is reachable only for some clients",
-                cause=f"NetworkPolicy {names} allows only {who} to reach port {number} of its pods",
+                cause=f"NetworkPolicy {names} allows only {peers} to reach port {number} of its pods",
                 remedy="check a specific client with --from pod/NAME",
             )
 
 
 def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Explanation]:
-    """Whether policies keep the other nodes' proxies from a Service's port, which is named by number or name."""
+    """Explain a policy that blocks other nodes' proxies from a Service's port. `port_name` may be a number."""
     policies = _policies(view, service.namespace)
     port = next((port for port in service.spec.ports if port_name in (str(port.port), port.name)), None)
     if not policies or port is None or not service.spec.selector:
@@ -56,20 +56,20 @@ def blocks_proxies(view: View, service: Service, port_name: str) -> Iterator[Exp
     namespaces = {namespace.name: namespace.metadata.labels for namespace in view.list(Namespace)}
     sources = [ingressproxy.address(node.spec.pod_cidr) for node in view.list(Node) if "." in node.spec.pod_cidr]
     for pod in view.list(Pod, service.namespace, from_labels(service.spec.selector))[:1] if len(sources) > 1 else ():
-        at = port.protocol, target_port(pod, port), _party(pod)
-        decision = ingressproxy.decide(policies, sources[0], at, namespaces)
+        destination = port.protocol, target_port(pod, port), _party(pod)
+        decision = ingressproxy.decide(policies, sources[0], destination, namespaces)
         if not decision.allowed:
             name = decision.policy.partition("/")[2]
             yield Explanation(
                 grade=Grade.WRONG,
                 state="is served only at the nodes that run its pods",
-                cause=f"NetworkPolicy {name} does not admit the other nodes' proxies to port {at[1]}",
+                cause=f"NetworkPolicy {name} does not admit the other nodes' proxies to port {destination[1]}",
                 remedy="add a rule with the namespaceSelector kubernetes.io/metadata.name: ingress-nginx",
             )
 
 
 class Verdict(NamedTuple):
-    """What NetworkPolicies say about a connection. `doubt` says why the caller cannot know all that applies."""
+    """The NetworkPolicy decision on a connection. `doubt` is set if the caller may not read all relevant objects."""
 
     text: str
     denial: Explanation | None = None
@@ -115,15 +115,15 @@ def between(view: View, client: Pod, server: Pod, protocol: str, port: int) -> V
 def _ingress_rules_for_port(
     view: View, pod: Pod, protocol: str, port: int
 ) -> tuple[list[rules.ParsedNetworkPolicy], list[rules.Rule]]:
-    """The policies that keep others from a pod, and their rules that open a port of it."""
+    """Return the ingress policies that select a pod, and their rules that allow a port."""
     selecting = [
         policy
         for policy in _policies(view, pod.namespace)
         if rules.INGRESS in policy.rules
         and policy.subjects.holds(pod.namespace, pod.metadata.labels, lambda name: _labels_of(view, name))
     ]
-    found = [rule for policy in selecting for rule in policy.rules[rules.INGRESS]]
-    return selecting, [rule for rule in found if rules.opens(rule, protocol, port, _party(pod))]
+    ingress_rules = [rule for policy in selecting for rule in policy.rules[rules.INGRESS]]
+    return selecting, [rule for rule in ingress_rules if rules.opens(rule, protocol, port, _party(pod))]
 
 
 def _policies(view: View, namespace: str = "") -> list[rules.ParsedNetworkPolicy]:
@@ -144,11 +144,10 @@ def _party(pod: Pod) -> rules.Party:
     return rules.Party(pod.status.pod_ip, pod.name, pod.namespace, pod.metadata.labels, ports)
 
 
-def _peer(peer: rules.Group | rules.Block) -> str:
-    """Whom a rule names, in words."""
+def _describe_peer(peer: rules.Group | rules.Block) -> str:
     if isinstance(peer, rules.Block):
         return f"addresses in {peer.cidr}"
-    who = f"pods with {peer.pods}" if peer.pods else "pods"
+    pods = f"pods with {peer.pods}" if peer.pods else "pods"
     if peer.namespace:
-        return f"{who} in namespace {peer.namespace}"
-    return f"{who} in namespaces with {peer.namespaces}" if peer.namespaces else f"{who} in any namespace"
+        return f"{pods} in namespace {peer.namespace}"
+    return f"{pods} in namespaces with {peer.namespaces}" if peer.namespaces else f"{pods} in any namespace"

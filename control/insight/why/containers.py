@@ -25,7 +25,7 @@ from steersman.types.core import Container, ContainerStateTerminated, ContainerS
 
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
-REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # events that say what the container's status says, too
+REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # these events repeat the container's status
 KERNEL_ERROR: Final = re.compile(
     r"cgroup|seccomp|apparmor|selinux|not supported|not implemented|no such device", re.IGNORECASE
 )
@@ -34,51 +34,52 @@ STOP_CODES: Final = (137, 143)  # of a container that was told to stop
 SHELL_ERRORS: Final = {126: "is not executable", 127: "was not found in its image"}  # by exit code
 OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
 EVENT_DELAY_S: Final = 300  # repeated events are rate-limited, so the last one can be this old
-LONGEST_LOOP_S: Final = 600  # after a run this long, a restart is not part of a crash loop, as in Kubernetes
+CRASH_LOOP_RESET_S: Final = 600  # after a run this long, a restart is not part of a crash loop, as in Kubernetes
 STABLE_AFTER_S: Final = 10  # a restarted container has recovered when it outlives its previous run by this long
 
 
-def examine(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
-    """The containers' troubles, in the order in which they keep the pod waiting. `place` is where the pod's fields are
-    to be fixed: "deployment/web".
+def examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
+    """Explain the problems of a pod's containers, init containers first.
+
+    `workload` is the object to edit, such as "deployment/web".
     """
     events = view.events(pod.uid, pod.namespace)
     statuses = (
-        *((one, True) for one in pod.status.init_container_statuses),
-        *((one, False) for one in pod.status.container_statuses),
+        *((status, True) for status in pod.status.init_container_statuses),
+        *((status, False) for status in pod.status.container_statuses),
     )
-    specs = {one.name: one for one in (*pod.spec.init_containers, *pod.spec.containers)}
-    for status, first in statuses:
+    specs = {container.name: container for container in (*pod.spec.init_containers, *pod.spec.containers)}
+    for status, is_init in statuses:
         container = specs.get(status.name)
         if container is not None:
-            found = _Container(view, pod, place, container, status, events, first=first).explain()
-            if found is not None:
-                yield found
+            explanation = _Container(view, pod, workload, container, status, events, is_init=is_init).explain()
+            if explanation is not None:
+                yield explanation
     yield from devices.unhealthy(view, pod)
 
 
 class _Container:
-    """One container, with what is known of it."""
+    """Explains one container from its spec, status and events."""
 
     def __init__(
         self,
         view: View,
         pod: Pod,
-        place: str,
+        workload: str,
         container: Container,
         status: ContainerStatus,
         events: Iterable[Event],
         *,
-        first: bool,
+        is_init: bool,
     ) -> None:
         self.view = view
         self.pod = pod
-        self.place = place
+        self.workload = workload
         self.container = container
         self.status = status
-        self.what = f"{'init ' if first else ''}container {container.name}"
-        self.first = first
-        self.events = [one for one in events if one.involved_object.field_path.endswith(f"{{{container.name}}}")]
+        self.title = f"{'init ' if is_init else ''}container {container.name}"
+        self.is_init = is_init
+        self.events = [event for event in events if event.involved_object.field_path.endswith(f"{{{container.name}}}")]
 
     def explain(self) -> Explanation | None:
         state, last = self.status.state, self.status.last_state.terminated
@@ -93,7 +94,7 @@ class _Container:
             ended = state.terminated
             if self.pod.deleting and (ended.exit_code == 0 or ended.exit_code in STOP_CODES):
                 return None
-            if ended.exit_code == 0 and (self.first or self.pod.spec.restart_policy != "Always"):
+            if ended.exit_code == 0 and (self.is_init or self.pod.spec.restart_policy != "Always"):
                 return None
             first_exit = self.pod.spec.restart_policy == "Always" and not self.status.restart_count
             grade = Grade.WAITING if first_exit else Grade.WRONG
@@ -103,7 +104,7 @@ class _Container:
                 return killed
             if last is not None and self._is_in_crash_loop(last):
                 return self.ended(last, "keeps restarting", Grade.WRONG)
-            if self.first and self.container.restart_policy != "Always":
+            if self.is_init and self.container.restart_policy != "Always":
                 return self._initializing()
             if not self.status.ready:
                 return self.not_ready()
@@ -117,21 +118,21 @@ class _Container:
         return self.view.seconds_since(running.started_at) if running is not None else 0.0
 
     def _is_in_crash_loop(self, last: ContainerStateTerminated) -> bool:
-        """Whether it runs only because its next crash is not due yet."""
+        """Return whether a running container is probably between two crashes."""
         lasted_s = self.view.seconds_since(last.started_at) - self.view.seconds_since(last.finished_at)
-        repeated = self.status.restart_count > 1 or self._killed() is not None
-        return repeated and 0 <= lasted_s < LONGEST_LOOP_S and self.running_s < lasted_s + STABLE_AFTER_S
+        repeated = self.status.restart_count > 1 or self._killed_by_probe() is not None
+        return repeated and 0 <= lasted_s < CRASH_LOOP_RESET_S and self.running_s < lasted_s + STABLE_AFTER_S
 
     def _process_killed(self) -> Explanation | None:
-        """The kernel killed one of its processes, but not the main process."""
+        """Explain an OOM kill of a process other than the container's main process."""
         event = next((event for event in reversed(self.events) if event.reason == OOM_EVENT), None)
         if event is None or self.view.seconds_since(event.last_timestamp) > self.running_s:
             return None
         return Explanation(
             grade=Grade.WRONG,
             state="has lost a process",
-            cause=f"a child process in {self.what} was OOM-killed: the container used more memory than {self._memory()}",
-            remedy=f"{how_to_fix(self.place, 'the memory limit')}, or reduce its memory use",
+            cause=f"a child process in {self.title} was OOM-killed: the container used more memory than {self._memory()}",
+            remedy=f"{how_to_fix(self.workload, 'the memory limit')}, or reduce its memory use",
             findings=(finding_of(event),),
         )
 
@@ -142,7 +143,7 @@ class _Container:
     def _initializing(self) -> Explanation:
         log = LogReference(pod=self.pod.name, container=self.container.name)
         lines = [line.strip() for line in self.view.read_log(self.pod.namespace, log) or () if line.strip()]
-        cause = f"{self.what} has not finished"
+        cause = f"{self.title} has not finished"
         if lines:
             cause += f", and last logged {clues.quoted(lines[-1])}"
         state = f"has been initializing for {human_duration(self.running_s)}"
@@ -154,12 +155,12 @@ class _Container:
             f"{self.view.age(last.finished_at)} ago,"
         )
 
-    # --- it does not start ---
+    # --- containers that do not start ---
 
     def not_started(self, reason: str, message: str) -> Explanation:
-        quote = Finding(text=f"{self.what} is waiting: {reason}: {message}")
+        quote = Finding(text=f"{self.title} is waiting: {reason}: {message}")
         if reason in PULL_FAILURES:
-            cause, remedy = self._image(message)
+            cause, remedy = self._pull_failure(message)
         elif reason == "InvalidImageName":
             cause = f'"{self.container.image}" is not a valid image name'
             remedy = f"use a lower-case name of the form registry/name:tag: {self._set_image()}"
@@ -169,21 +170,21 @@ class _Container:
             )
             remedy = "load it with `steer image load`, or set imagePullPolicy: IfNotPresent"
         elif reason == DEVICE_UNAVAILABLE:
-            cause = f"{self.what} is waiting for a device on node {self.pod.spec.node_name}: {message}"
+            cause = f"{self.title} is waiting for a device on node {self.pod.spec.node_name}: {message}"
             remedy = devices.how_to_get(self.view, self.pod, message)
         elif message.startswith("CDI device injection failed"):
-            cause = f"{self.what} can't be started: {message}"
+            cause = f"{self.title} can't be started: {message}"
             remedy = f"fix or regenerate the CDI spec files on node {self.pod.spec.node_name}"
         elif "runAsNonRoot" in message:
-            cause = f"{self.what} can't be started: {message}"
-            remedy = how_to_fix(self.place, "securityContext.runAsUser to a numeric ID other than 0")
+            cause = f"{self.title} can't be started: {message}"
+            remedy = how_to_fix(self.workload, "securityContext.runAsUser to a numeric ID other than 0")
         elif fixed := created_since(self.view, self.pod, message):
             return fixed
         else:
-            cause, remedy = missing(self.view, self.pod, message, self.place)
+            cause, remedy = missing(self.view, self.pod, message, self.workload)
             if not cause:
-                cause = f"{self.what} can't be started: {message or reason}"
-                remedy = how_to_fix(self.place, "the field that the message names")
+                cause = f"{self.title} can't be started: {message or reason}"
+                remedy = how_to_fix(self.workload, "the field that the message names")
         return Explanation(
             grade=Grade.WRONG,
             state="cannot start",
@@ -193,22 +194,22 @@ class _Container:
             origin=origin_in(message),
         )
 
-    def _image(self, message: str) -> tuple[str, str]:
-        """Why an image can't be pulled, and what to do."""
+    def _pull_failure(self, message: str) -> tuple[str, str]:
+        """Return the cause and the remedy for a failed image pull."""
         image = self.container.image
         text = message.lower()
         runtime_message = message.rpartition("ErrImagePull: ")[2] or message
-        alike = self._similar_image(image)
-        hint = f" (did you mean {alike}?)" if alike else ""
+        similar = self._similar_image(image)
+        hint = f" (did you mean {similar}?)" if similar else ""
         if (advice := pull_advice(runtime_message, image, self.pod.spec.node_name, hint)) is not None:
             return advice
         if any(sign in text for sign in ("http 404", "manifest_unknown", "manifest unknown", "name_unknown")):
             return (
                 f"the registry has no image {image}{hint}",
-                f"push the image, or fix its name or tag: {self._set_image(alike)}",
+                f"push the image, or fix its name or tag: {self._set_image(similar)}",
             )
         if any(sign in text for sign in ("http 401", "http 403", "unauthorized", "denied")):
-            secrets = [one.name for one in self.pod.spec.image_pull_secrets]
+            secrets = [reference.name for reference in self.pod.spec.image_pull_secrets]
             absent = [name for name in secrets if self.view.is_missing("Secret", self.pod.namespace, name)]
             if absent:
                 return f"its pull secret {absent[0]} does not exist in namespace {self.pod.namespace}", (
@@ -233,20 +234,20 @@ class _Container:
         )
 
     def _set_image(self, image: str = "") -> str:
-        return f"steer set image {self.place} {self.container.name}={image or 'IMAGE'}"
+        return f"steer set image {self.workload} {self.container.name}={image or 'IMAGE'}"
 
     def _similar_image(self, image: str) -> str:
-        """An image that the cluster has and whose name is nearly the same."""
-        known = {name for node in self.view.list(Node) for one in node.status.images for name in one.names}
+        """Return an image on the nodes whose name is nearly the same, or ""."""
+        known = {name for node in self.view.list(Node) for cached in node.status.images for name in cached.names}
         short = {_short_image(name): name for name in known if "@" not in name}
-        found = get_close_matches(_short_image(image), short, 1, 0.8)
-        return found[0] if found and found[0] != _short_image(image) else ""
+        matches = get_close_matches(_short_image(image), short, 1, 0.8)
+        return matches[0] if matches and matches[0] != _short_image(image) else ""
 
-    # --- it ends ---
+    # --- containers that exit ---
 
     def ended(self, ended: ContainerStateTerminated, state: str, grade: Grade) -> Explanation:
         message = ended.message if ended.message is not UNSET else ""
-        text = f"{self.what} exited with code {ended.exit_code} ({ended.reason})"
+        text = f"{self.title} exited with code {ended.exit_code} ({ended.reason})"
         findings = [Finding(text=f"{text}: {message.strip()}" if message else text, time=ended.finished_at or "")]
         if self.status.restart_count:
             findings.append(Finding(text=f"it was restarted {several(self.status.restart_count, 'time')}"))
@@ -258,14 +259,14 @@ class _Container:
             findings=(*findings, *self._recent_warnings(2)),
             log=log if ended.reason != "StartError" else None,
         )
-        if known := self._end(ended):
+        if known := self._cause_from_status(ended):
             return replace(explanation, cause=known[0], remedy=known[1])
         return self._from_log(explanation, ended, log)
 
     def _from_log(self, explanation: Explanation, ended: ContainerStateTerminated, log: LogReference) -> Explanation:
         """Complete the explanation of an exit that the status does not explain."""
         code = ended.exit_code
-        symptom = f"{self.what} " + (
+        symptom = f"{self.title} " + (
             f"was terminated by {SIGNALS[code]}" if code in SIGNALS else f"exits with code {code}"
         )
         lines = self.view.read_log(self.pod.namespace, log)
@@ -273,7 +274,7 @@ class _Container:
         read_log = f"steer logs {log.pod} -c {log.container}{' --previous' if log.previous else ''}"
         if line := clues.error_line([*(lines or ()), *message.splitlines()]):
             symptom += f" after logging {clues.quoted(line)}"
-            if clue := clues.explain(clues.Failure(self.view, self.pod, self.container, self.place, line)):
+            if clue := clues.explain(clues.Failure(self.view, self.pod, self.container, self.workload, line)):
                 return replace(explanation, cause=f"{symptom}: {clue.cause}", remedy=clue.remedy)
             if code not in SIGNALS:
                 return replace(
@@ -283,8 +284,8 @@ class _Container:
                     logged=(line,),
                 )
         elif code in SHELL_ERRORS:
-            cause = f"the command of {self.what} {SHELL_ERRORS[code]}"
-            return replace(explanation, cause=cause, remedy=how_to_fix(self.place, "command and args"))
+            cause = f"the command of {self.title} {SHELL_ERRORS[code]}"
+            return replace(explanation, cause=cause, remedy=how_to_fix(self.workload, "command and args"))
         log_state = "its log could not be read" if lines is None else "its log does not explain the exit"
         ruled_out = Finding(text=f"ruled out: the image, the memory limit, and a failed probe; {log_state}")
         if not line:
@@ -298,29 +299,29 @@ class _Container:
             undecided=explanation.grade is not Grade.PAST,
         )
 
-    def _end(self, ended: ContainerStateTerminated) -> tuple[str, str] | None:
-        """Why an instance ended, and what to do. None: only its log can tell."""
+    def _cause_from_status(self, ended: ContainerStateTerminated) -> tuple[str, str] | None:
+        """Return the cause and the remedy for an exit, or None if only the log can explain it."""
         code = ended.exit_code
         if ended.reason == "OOMKilled":
             return (
-                f"{self.what} was OOM-killed: it used more memory than {self._memory()}",
-                f"{how_to_fix(self.place, 'the memory limit')}, or reduce its memory use",
+                f"{self.title} was OOM-killed: it used more memory than {self._memory()}",
+                f"{how_to_fix(self.workload, 'the memory limit')}, or reduce its memory use",
             )
-        if killed := self._killed():
+        if killed := self._killed_by_probe():
             return killed
         if ended.reason == "StartError":
             message = ended.message if ended.message is not UNSET else ""
             cause, remedy = self._command_problem(message)
-            return f"{self.what} can't be started: {cause}", remedy
+            return f"{self.title} can't be started: {cause}", remedy
         if code == 0:
             return (
-                f"the command of {self.what} exits with code 0",
+                f"the command of {self.title} exits with code 0",
                 "use a command that keeps running, or a Job if it is meant to finish",
             )
         if code not in SIGNALS and code not in SHELL_ERRORS and (shortage := self._full_claim()):
-            return f"{self.what} exits with code {code}, and {shortage.cause}", shortage.remedy
+            return f"{self.title} exits with code {code}, and {shortage.cause}", shortage.remedy
         if code not in SIGNALS and (taken := listeners.taken_port(self.view, self.pod, self.container)):
-            return f"{self.what} exits with code {code}, and {taken.text}", taken.remedy
+            return f"{self.title} exits with code {code}, and {taken.text}", taken.remedy
         return None
 
     def _command_problem(self, message: str) -> tuple[str, str]:
@@ -330,13 +331,13 @@ class _Container:
         if mounted is not None and "permission denied" in message and (mounted[1].config_map or mounted[1].secret):
             return (
                 f"{program} comes from volume {mounted[1].name}, whose files are not executable",
-                how_to_fix(self.place, "the volume's defaultMode to 0755"),
+                how_to_fix(self.workload, "the volume's defaultMode to 0755"),
             )
         if " " in program and re.search("not found|no such file", message):
             cause = f'its command "{program}" is a single string, which is taken as the name of a program'
-            return cause, how_to_fix(self.place, "command to a list with one item for each argument")
+            return cause, how_to_fix(self.workload, "command to a list with one item for each argument")
         if "no such file" in message and (
-            clue := clues.hidden_file(self.view, self.pod, self.container, self.place, program)
+            clue := clues.hidden_file(self.view, self.pod, self.container, self.workload, program)
         ):
             return f"{program} does not exist: {clue.cause}", clue.remedy
         target = re.search(r'to rootfs at "([^"]+)".*read-only file system', message)
@@ -344,12 +345,12 @@ class _Container:
         if target and (covering := clues.mount_of(self.pod, self.container, parent)):
             return (
                 f"the read-only volume {covering[1].name} covers {covering[0].mount_path}, so {target[1]} cannot be mounted",
-                how_to_fix(self.place, "the mount to another directory, or to single files with subPath"),
+                how_to_fix(self.workload, "the mount to another directory, or to single files with subPath"),
             )
         error = _runtime_error(message)
         if KERNEL_ERROR.search(message) and "exec" not in error:
             return error, f"check whether the node's kernel supports this: steer why node/{self.pod.spec.node_name}"
-        return error, how_to_fix(self.place, "its command" if "exec" in error else "what the message names")
+        return error, how_to_fix(self.workload, "its command" if "exec" in error else "what the message names")
 
     def _full_claim(self) -> Explanation | None:
         """A full volume among those that the container writes to."""
@@ -358,20 +359,22 @@ class _Container:
         shortages = capacity.of_claims(self.view, self.pod.namespace, names)
         return next((shortage for shortage in shortages if shortage.grade == Grade.WRONG), None)
 
-    def _killed(self) -> tuple[str, str] | None:
-        """Whether a probe caused it to be killed."""
-        kill = next((one for one in reversed(self.events) if one.reason == "Killing" and "probe" in one.message), None)
+    def _killed_by_probe(self) -> tuple[str, str] | None:
+        """Return the cause and the remedy if a failed probe ended the container's last run."""
+        kill = next(
+            (event for event in reversed(self.events) if event.reason == "Killing" and "probe" in event.message), None
+        )
         ended = self.status.state.terminated or self.status.last_state.terminated
         began_s = self.view.seconds_since(ended.started_at) if ended is not None else 0
         if kill is None or 0 < began_s < self.view.seconds_since(kill.last_timestamp) - EVENT_DELAY_S:
-            return None  # or it killed an earlier run
+            return None  # no probe killed it, or the event is about an earlier run
         kind = "startup" if "startup" in kill.message else "liveness"
         # The next run's first probes may fail too, only because it is still starting.
         earlier = [event for event in self.events if (event.last_timestamp or "") <= (kill.last_timestamp or "")]
         of_that_run = [event for event in earlier if self.view.seconds_since(event.last_timestamp) <= began_s]
         return self._failed_probe(kind, probes.last_failure(of_that_run, kind))
 
-    # --- it runs, but is not ready ---
+    # --- containers that run but are not ready ---
 
     def not_ready(self) -> Explanation:
         started = self.status.started is UNSET or self.status.started
@@ -392,16 +395,16 @@ class _Container:
     def _failed_probe(self, kind: str, failure: str = "") -> tuple[str, str]:
         failure = failure or probes.last_failure(self.events, kind)
         return probes.explain(
-            self.view, self.pod, self.container, title=self.what, kind=kind, failure=failure, place=self.place
+            self.view, self.pod, self.container, title=self.title, kind=kind, failure=failure, workload=self.workload
         )
 
-    def _recent_warnings(self, most: int) -> tuple[Finding, ...]:
-        warnings = [one for one in self.events if one.type == "Warning" and one.reason not in REDUNDANT_EVENTS]
-        return tuple(finding_of(one) for one in reversed(warnings[-most:]))
+    def _recent_warnings(self, limit: int) -> tuple[Finding, ...]:
+        warnings = [event for event in self.events if event.type == "Warning" and event.reason not in REDUNDANT_EVENTS]
+        return tuple(finding_of(event) for event in reversed(warnings[-limit:]))
 
 
 def _runtime_error(message: str) -> str:
-    """The part of a runtime's long message that says what was wrong."""
+    """Extract the actual error from a runtime's long message."""
     return message.strip().rpartition("runc create failed: ")[2].rpartition("process: ")[2].strip() or message
 
 

@@ -22,7 +22,7 @@ from steersman.types import Node, Pod
 
 Document = dict[str, Any]
 DELETION_MARK: Final = b'"deletionTimestamp":'
-# Who removes the finalizers that every cluster knows, and when.
+# The cause and the remedy for each built-in finalizer.
 KNOWN_FINALIZERS: Final = {
     "kubernetes.io/pv-protection": ("it is still bound to a claim", "delete the claim first"),
     "batch.kubernetes.io/job-tracking": (
@@ -35,27 +35,34 @@ KNOWN_FINALIZERS: Final = {
 
 
 def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite]) -> Explanation:
-    """Why an object is not there any more; `writes` are its own, newest first, starting with its removal."""
-    first_write = 0  # the write that asked for the removal: the first that marked the object, or the removal itself
-    for number, write in enumerate(writes[1:], 1):
+    """Explain an object's deletion. `writes` is its history, newest first, starting with its removal."""
+    request_index = 0  # the deletion request: the write that set deletionTimestamp, or else the removal
+    for index, write in enumerate(writes[1:], 1):
         if DELETION_MARK not in write.kv.value or write.deleted:
             break
-        first_write = number
-    write = writes[first_write]
-    last: Document = msgspec.json.decode(next((one.kv.value for one in writes if one.kv.value), b"{}"))
+        request_index = index
+    write = writes[request_index]
+    last_version: Document = msgspec.json.decode(next((past.kv.value for past in writes if past.kv.value), b"{}"))
     finding = story(view, resource, namespace, name, write.kv.mod_revision)
     age, cause = view.age(write.time), ""
-    disruption = next((one for one in conditions_of(last.get("status")) if one.get("type") == "DisruptionTarget"), None)
+    disruption = next(
+        (
+            condition
+            for condition in conditions_of(last_version.get("status"))
+            if condition.get("type") == "DisruptionTarget"
+        ),
+        None,
+    )
     if disruption is not None and disruption.get("reason") in DISRUPTIONS:
-        cause = _preemption(view, last["metadata"]) or DISRUPTIONS[disruption["reason"]]
-    begun = root(finding) if finding is not None else None
+        cause = _preemption(view, last_version["metadata"]) or DISRUPTIONS[disruption["reason"]]
+    root_cause = root(finding) if finding is not None else None
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
-    if not cause and begun is not None and begun is not finding:
-        cause = begun.text
+    if not cause and root_cause is not None and root_cause is not finding:
+        cause = root_cause.text
     remedy = ""
-    if successor := _successor(view, resource, namespace, last, write.time):
+    if successor := _successor(view, resource, namespace, last_version, write.time):
         remedy = f"{successor} replaced it"
-    elif is_person(write.cause.actor) and not _is_owned(last):
+    elif is_person(write.cause.actor) and not _is_owned(last_version):
         remedy = f"restore it: steer undo {write.kv.mod_revision}"
     findings = [finding] if finding is not None else []
     if disruption is not None:
@@ -74,29 +81,29 @@ def _preemption(view: View, victim: Document) -> str:
     return ""
 
 
-def _is_owned(last: Document) -> bool:
-    return any(one.get("controller") for one in last.get("metadata", {}).get("ownerReferences") or ())
+def _is_owned(last_version: Document) -> bool:
+    return any(ref.get("controller") for ref in last_version.get("metadata", {}).get("ownerReferences") or ())
 
 
-def _successor(view: View, resource: Resource, namespace: str, last: Document, removed: dt.datetime) -> str:
-    """The newest object with the same controller, made since."""
-    owners = last.get("metadata", {}).get("ownerReferences") or ()
-    owner = next((one["uid"] for one in owners if one.get("controller")), None)
+def _successor(view: View, resource: Resource, namespace: str, last_version: Document, removed: dt.datetime) -> str:
+    """Name the newest object that the same controller has created since `removed`, or return ""."""
+    owners = last_version.get("metadata", {}).get("ownerReferences") or ()
+    owner = next((ref["uid"] for ref in owners if ref.get("controller")), None)
     if owner is None:
         return ""
     since = rfc3339(removed)
     others = [
-        one["metadata"]
-        for one in view.list(f"{resource.api_version}/{resource.kind}", namespace)
-        if any(ref["uid"] == owner for ref in one["metadata"].get("ownerReferences") or ())
-        and one["metadata"]["creationTimestamp"] >= since
+        obj["metadata"]
+        for obj in view.list(f"{resource.api_version}/{resource.kind}", namespace)
+        if any(ref["uid"] == owner for ref in obj["metadata"].get("ownerReferences") or ())
+        and obj["metadata"]["creationTimestamp"] >= since
     ]
-    newest = max(others, key=lambda one: str(one["creationTimestamp"]), default=None)
+    newest = max(others, key=lambda metadata: str(metadata["creationTimestamp"]), default=None)
     return f"{resource.kind} {newest['name']}" if newest is not None else ""
 
 
 def terminating(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
-    """Why an object that is deleted is still there."""
+    """Explain why an object is still terminating."""
     metadata = document["metadata"]
     if not metadata.get("deletionTimestamp"):
         return
@@ -151,7 +158,7 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
 
 
 def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, str]:
-    """A pod that its node has to stop."""
+    """Return the grade, cause and remedy for a pod that its node has not stopped yet."""
     node = view.get(Node, "", pod.spec.node_name) if pod.spec.node_name else None
     if pod.spec.node_name and node is None and view.is_missing(Node, "", pod.spec.node_name):
         return (
@@ -185,8 +192,12 @@ def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, str] | Non
 
 
 def _namespace_blocker(document: Document) -> tuple[Grade, str, str]:
-    """A namespace, which goes after all that is in it."""
-    conditions = {one["type"]: one for one in conditions_of(document.get("status")) if one.get("status") == "True"}
+    """Return the grade, cause and remedy that a terminating namespace's conditions give."""
+    conditions = {
+        condition["type"]: condition
+        for condition in conditions_of(document.get("status"))
+        if condition.get("status") == "True"
+    }
     for kind, grade in (
         ("NamespaceDeletionContentFailure", Grade.WRONG),
         ("NamespaceFinalizersRemaining", Grade.WRONG),

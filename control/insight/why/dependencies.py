@@ -24,32 +24,32 @@ _HOST: Final = re.compile(r"[a-z0-9][a-z0-9.-]*[a-z0-9]")
 
 
 def followed(view: View, namespace: str, explanation: Explanation) -> Explanation:
-    """The explanation, continued to a Service that is missing or unreachable. Unchanged if the log names none."""
+    """Extend an explanation with the missing or unreachable Service that its log lines name, if any."""
     for line in reversed(explanation.logged):
         if (match := _UNRESOLVED.search(line)) and (absent := _absent(view, namespace, match["host"])):
             return _continued(explanation, absent)
         for host in _HOST.findall(line) if _CONNECTION.search(line) else ():
-            place = _service_of(host, namespace)
-            if place is None or view.get(Service, *place) is None:
+            service_key = _service_of(host, namespace)
+            if service_key is None or view.get(Service, *service_key) is None:
                 continue
-            trouble = services.of(view, *place)
-            if trouble is not None and trouble.grade is Grade.WRONG and trouble.origin != explanation.origin:
-                origin = (trouble.origin or label("service", place[1])) if place[0] == namespace else ""
-                cause = f"Service {place[1]} is unreachable: {trouble.cause}"
-                remedy = in_namespace(trouble.remedy, place[0])
-                return _continued(explanation, replace(trouble, cause=cause, remedy=remedy, origin=origin))
+            problem = services.backend_problem(view, *service_key)
+            if problem is not None and problem.grade is Grade.WRONG and problem.origin != explanation.origin:
+                origin = (problem.origin or label("service", service_key[1])) if service_key[0] == namespace else ""
+                cause = f"Service {service_key[1]} is unreachable: {problem.cause}"
+                remedy = in_namespace(problem.remedy, service_key[0])
+                return _continued(explanation, replace(problem, cause=cause, remedy=remedy, origin=origin))
     return explanation
 
 
-def _continued(explanation: Explanation, trouble: Explanation) -> Explanation:
+def _continued(explanation: Explanation, problem: Explanation) -> Explanation:
     return replace(
         explanation,
-        grade=min(explanation.grade, trouble.grade),
-        cause=f"{explanation.cause}, and {trouble.cause}",
-        remedy=trouble.remedy,
-        findings=(*explanation.findings, *trouble.findings),
-        origin=trouble.origin or explanation.origin,
-        undecided=trouble.undecided,
+        grade=min(explanation.grade, problem.grade),
+        cause=f"{explanation.cause}, and {problem.cause}",
+        remedy=problem.remedy,
+        findings=(*explanation.findings, *problem.findings),
+        origin=problem.origin or explanation.origin,
+        undecided=problem.undecided,
     )
 
 
@@ -63,10 +63,10 @@ def _service_of(host: str, namespace: str) -> tuple[str, str] | None:
 
 
 def _absent(view: View, namespace: str, host: str) -> Explanation | None:
-    place = _service_of(host, namespace)
-    if place is None or not view.is_missing(Service, *place):
+    service_key = _service_of(host, namespace)
+    if service_key is None or not view.is_missing(Service, *service_key):
         return None
-    namespace, name = place
+    namespace, name = service_key
     cause, remedy = f"Service {name} does not exist in namespace {namespace}", "create it, or fix the host name"
     if others := [service.namespace for service in view.list(Service) if service.name == name]:
         cause += f", only in {listed(others)}"

@@ -13,24 +13,24 @@ from steersman.types import Event, KubeObject
 
 
 class Grade(IntEnum):
-    """How much an explanation matters, the most severe first."""
+    """The severity of an explanation. Lower values are more severe."""
 
-    WRONG = 0  # it stays so until somebody acts
-    WAITING = 1  # something goes on, or may
-    PAST = 2  # it happened, and is over
+    WRONG = 0  # needs someone to act
+    WAITING = 1  # in progress, or may resolve itself
+    PAST = 2  # informational, such as a problem that is over
     FINE = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Explanation:
-    """One reason why an object is as it is. Read together: "Pod web STATE because CAUSE; REMEDY."
+    """One reason for an object's state. It reads as "Pod web STATE because CAUSE; REMEDY."
 
     Attributes:
-        state: "is pending".
-        cause: a clause that also explains what depends on the object: "no node has 4 CPUs free".
-        remedy: what to do, as a command to the reader.
-        origin: the object at which the cause lies, such as "node/n1". Empty for the explained object itself.
-        undecided: the data does not decide. Unless the grade is WRONG, the answer's state is "unknown".
+        state: a phrase such as "is pending".
+        cause: a clause such as "no node has 4 CPUs free". It must also make sense for dependent objects.
+        remedy: an instruction to the reader.
+        origin: the object that causes the problem, such as "node/n1". Empty for the explained object itself.
+        undecided: the evidence is inconclusive. Unless the grade is WRONG, the answer's state is "unknown".
         logged: the log lines that the cause rests on, if nothing explains them yet.
     """
 
@@ -45,76 +45,76 @@ class Explanation:
     logged: tuple[str, ...] = ()
 
     def sentence(self, subject: str) -> str:
-        """All of it in one sentence."""
+        """Join the subject, state, cause and remedy into one sentence."""
         text = f"{subject} {self.state}"
-        text += f" because {itself(subject, self.cause)}" if self.cause else ""
+        text += f" because {with_pronoun(subject, self.cause)}" if self.cause else ""
         text += f"; {self.remedy}" if self.remedy else ""
         return text if text.endswith("?") else f"{text}."
 
     def behind(self, state: str, *findings: Finding) -> Explanation:
-        """The same reason for something that depends on the object."""
+        """Reuse this cause and remedy to explain the `state` of a dependent object."""
         return replace(self, state=state, findings=(*findings, *self.findings))
 
 
-def itself(subject: str, cause: str) -> str:
-    """A cause that begins with the sentence's own subject.
+def with_pronoun(subject: str, cause: str) -> str:
+    """Replace the subject at the start of a cause with "it".
 
-    >>> itself("Pod web", "Pod web ends"), itself("Service web", "Pod web ends")
+    >>> with_pronoun("Pod web", "Pod web ends"), with_pronoun("Service web", "Pod web ends")
     ('it ends', 'Pod web ends')
     """
     return f"it {cause[len(subject) + 1 :]}" if cause.startswith(f"{subject} ") else cause
 
 
-def by_severity(found: Iterable[Explanation]) -> list[Explanation]:
-    """The explanations, the most severe first, otherwise as they came."""
-    return sorted(found, key=lambda one: one.grade)
+def by_severity(explanations: Iterable[Explanation]) -> list[Explanation]:
+    """Sort explanations, most severe first. Equal grades keep their order."""
+    return sorted(explanations, key=lambda explanation: explanation.grade)
 
 
 def title(obj: KubeObject) -> str:
-    """How sentences name an object: "Pod web-1"."""
+    """Name an object for a sentence: "Pod web-1"."""
     return f"{obj.KIND} {obj.name}"
 
 
 def label(kind: str, name: str) -> str:
-    """How commands name an object: "pod/web-1"."""
+    """Name an object for a command: "pod/web-1"."""
     return f"{kind.lower()}/{name}"
 
 
-def several(count: int, what: str) -> str:
-    """A number of things.
+def several(count: int, noun: str) -> str:
+    """Format a count with a singular or plural noun.
 
     >>> several(1, "pod"), several(2, "pod")
     ('1 pod', '2 pods')
     """
-    return f"{count} {what}" if count == 1 else f"{count} {what}s"
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
-def listed(names: Iterable[str], most: int = 3) -> str:
-    """Some names, and how many more there are.
+def listed(names: Iterable[str], limit: int = 3) -> str:
+    """Join up to `limit` names, and count the rest.
 
     >>> listed(["a", "b"]), listed("abcde")
     ('a and b', 'a, b, c and 2 more')
     """
-    found = list(names)
-    if len(found) > most:
-        return f"{', '.join(found[:most])} and {len(found) - most} more"
-    return " and ".join(filter(None, (", ".join(found[:-1]), found[-1]))) if found else "none"
+    items = list(names)
+    if len(items) > limit:
+        return f"{', '.join(items[:limit])} and {len(items) - limit} more"
+    return " and ".join(filter(None, (", ".join(items[:-1]), items[-1]))) if items else "none"
 
 
 def finding_of(event: Event) -> Finding:
-    """An event as a finding."""
+    """Convert an event to a finding."""
     times = f" ({event.count} times)" if event.count > 1 else ""
     message = event.message.strip().partition("\n")[0]
     return Finding(text=f"{event.reason}: {message}{times}", time=event.last_timestamp or event.first_timestamp or "")
 
 
-def warnings(view: View, obj: KubeObject, most: int = 3) -> tuple[Finding, ...]:
-    """The newest warnings about an object."""
-    found = [event for event in view.events(obj.uid, obj.namespace) if event.type == "Warning"]
-    return tuple(finding_of(event) for event in reversed(found[-most:]))
+def warnings(view: View, obj: KubeObject, limit: int = 3) -> tuple[Finding, ...]:
+    """Return an object's latest Warning events, newest first."""
+    events = [event for event in view.events(obj.uid, obj.namespace) if event.type == "Warning"]
+    return tuple(finding_of(event) for event in reversed(events[-limit:]))
 
 
 def conditions_of(status: Any) -> tuple[Any, ...]:
-    """The conditions in a status, as documents."""
-    found = status.get("conditions") if isinstance(status, dict) else None
-    return tuple(one for one in found or () if isinstance(one, dict))
+    """Return the conditions of an untyped status, skipping malformed entries."""
+    conditions = status.get("conditions") if isinstance(status, dict) else None
+    return tuple(condition for condition in conditions or () if isinstance(condition, dict))

@@ -23,7 +23,7 @@ MAX_LISTENERS: Final = 8  # whose ports and certificates are checked
 def examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
     """Listeners that are invalid, that lack their port on a node, or whose certificate clients reject."""
     yield from _invalid_listeners(gateway)
-    if not _is_ours(view, gateway):
+    if not _uses_builtin_proxies(view, gateway):
         return
     for condition in conditions_of(gateway.get("status") or {}):
         if condition.get("reason") == ROUTES_SHARED and not _shares_on_purpose(gateway):
@@ -47,12 +47,14 @@ def examine_route(view: View, route: Document) -> Iterator[Explanation]:
         return
     for rule in route["spec"].get("rules") or ():
         for backend in rule.get("backendRefs") or ():
-            place = backend.get("namespace") or namespace
+            backend_namespace = backend.get("namespace") or namespace
             if backend.get("weight", 1) and (
-                trouble := services.of(view, place, backend["name"], str(backend.get("port", "")))
+                problem := services.backend_problem(
+                    view, backend_namespace, backend["name"], str(backend.get("port", ""))
+                )
             ):
                 faults.append(
-                    trouble.behind("has a failing backend", Finding(text=f"it routes to Service {backend['name']}"))
+                    problem.behind("has a failing backend", Finding(text=f"it routes to Service {backend['name']}"))
                 )
     live, tried = requests.of_object(view, f"httproute/{namespace}/{name}", list(_urls(view, route)), send=not faults)
     yield from (*faults, *live)
@@ -80,14 +82,14 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
                     remedy=f"fix that, or the route: {edit}",
                 )
     for reference, gateway in _gateways(view, route):
-        place = reference.get("namespace") or namespace
+        gateway_namespace = reference.get("namespace") or namespace
         if gateway is not None:
             yield from (fault.behind("is not served") for fault in _missing_address(gateway))
             invalid = list(_invalid_listeners(gateway, reference.get("sectionName", "")))
             if reference.get("sectionName") or len(invalid) == len(gateway["spec"]["listeners"]):
                 yield from (listener.behind("is not served") for listener in invalid)
-        elif view.is_missing(GATEWAY, place, reference["name"]):
-            cause = f"Gateway {reference['name']} does not exist in namespace {place}"
+        elif view.is_missing(GATEWAY, gateway_namespace, reference["name"]):
+            cause = f"Gateway {reference['name']} does not exist in namespace {gateway_namespace}"
             yield Explanation(
                 grade=Grade.WRONG, state="is not served", cause=cause, remedy=f"create it, or fix parentRefs: {edit}"
             )
@@ -153,7 +155,7 @@ def _invalid_listeners(gateway: Document, name: str = "") -> Iterator[Explanatio
             )
 
 
-def _is_ours(view: View, gateway: Document) -> bool:
+def _uses_builtin_proxies(view: View, gateway: Document) -> bool:
     """Whether the built-in proxies serve a Gateway. Users of one namespace may not read its class."""
     name = gateway["spec"]["gatewayClassName"]
     gateway_class = view.get(f"{GROUP}/v1/GatewayClass", "", name)

@@ -25,29 +25,29 @@ INGRESS_CLASS: Final = "networking.k8s.io/v1/IngressClass"
 
 
 def examine(view: View, ingress: Document) -> Iterator[Explanation]:
-    """Why an Ingress answers, or not."""
+    """Check an Ingress's class, backends, certificates and address, and send test requests through it."""
     metadata, spec = ingress["metadata"], ingress["spec"]
     namespace, name = metadata["namespace"], metadata["name"]
     faults = list(class_faults(view, ingress))
-    is_ours = not faults
+    is_builtin = not faults
     routes = []
     for host, path, backend in _backends(spec):
         service = backend.get("service") or {}
         port = service.get("port") or {}
-        wanted = str(port.get("name") or port.get("number") or "")
-        routes.append(f"{host or '*'}{path} -> {service.get('name')}:{wanted}")
-        if service and (trouble := services.of(view, namespace, service["name"], wanted)) is not None:
-            trouble = replace(trouble, origin=trouble.origin or label("service", service["name"]))
+        port_name = str(port.get("name") or port.get("number") or "")
+        routes.append(f"{host or '*'}{path} -> {service.get('name')}:{port_name}")
+        if service and (problem := services.backend_problem(view, namespace, service["name"], port_name)) is not None:
+            problem = replace(problem, origin=problem.origin or label("service", service["name"]))
             faults.append(
-                trouble.behind(UNREACHABLE, Finding(text=f"{host or '*'}{path} routes to Service {service['name']}"))
+                problem.behind(UNREACHABLE, Finding(text=f"{host or '*'}{path} routes to Service {service['name']}"))
             )
         if service and (target := view.get(Service, namespace, service["name"])) is not None:
-            faults += connections.blocks_proxies(view, target, wanted)
-    faults += _basic_auth(view, metadata) if is_ours else ()
+            faults += connections.blocks_proxies(view, target, port_name)
+    faults += _basic_auth(view, metadata) if is_builtin else ()
     yield from faults
     automatic = certificates.latest_events(view, namespace, metadata["uid"])
-    for one in spec.get("tls") or ():
-        secret = one.get("secretName")
+    for tls in spec.get("tls") or ():
+        secret = tls.get("secretName")
         if not secret or (secret in automatic and automatic[secret][0].reason != ISSUED):
             continue  # `certificates.examine` explains it
         yield from certificates.overdue(view, namespace, secret)
@@ -71,15 +71,15 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
     hint = Finding(text=f"it serves only requests for {listed(hosts)}; other hosts return 404") if hosts else None
     addresses = [
-        one.get("ip") or one.get("hostname")
-        for one in (ingress.get("status") or {}).get("loadBalancer", {}).get("ingress") or ()
+        address.get("ip") or address.get("hostname")
+        for address in (ingress.get("status") or {}).get("loadBalancer", {}).get("ingress") or ()
     ]
-    about = PartialObject.from_dict(ingress)
+    obj = PartialObject.from_dict(ingress)
     if not addresses:
-        yield Explanation(grade=Grade.WAITING, state="has no address yet", findings=warnings(view, about))
+        yield Explanation(grade=Grade.WAITING, state="has no address yet", findings=warnings(view, obj))
     route_name = f"ingress/{namespace}/{name}"
     live, tried = requests.of_object(
-        view, route_name, [(url, "") for url in _urls(spec)] if is_ours else (), send=not faults
+        view, route_name, [(url, "") for url in _urls(spec)] if is_builtin else (), send=not faults
     )
     ordering = any(event.reason != ISSUED for event, _ in automatic.values())
     yield from (fault for fault in live if not (ordering and fault.state == certificates.INVALID))
@@ -91,7 +91,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     findings = (
         Finding(text="; ".join(routes) or f"Ingress {name} has no rules"),
         *([hint] if hint else []),
-        *warnings(view, about),
+        *warnings(view, obj),
     )
     yield requests.summary(tried, f"is served at {listed(map(str, addresses))}", findings)
 
@@ -122,7 +122,7 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
 def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
     """An Ingress that the built-in proxies leave to another controller."""
     metadata, spec = ingress["metadata"], ingress["spec"]
-    controllers = {one["metadata"]["name"]: one["spec"].get("controller", "") for one in view.list(INGRESS_CLASS)}
+    controllers = {obj["metadata"]["name"]: obj["spec"].get("controller", "") for obj in view.list(INGRESS_CLASS)}
     annotations = metadata.get("annotations") or {}
     chosen = spec.get("ingressClassName") or annotations.get(CLASS_ANNOTATION) or ""
     if served(spec.get("ingressClassName"), annotations, controllers):
@@ -132,7 +132,9 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
             cause = f"no controller of its class {chosen} has given it one, and you may not list IngressClasses"
             yield Explanation(grade=Grade.WAITING, state="has no address", cause=cause, undecided=True)
     else:
-        ours = [one for one, controller in controllers.items() if controller == CONTROLLER] or sorted(ADOPTED)
+        builtin_classes = [name for name, controller in controllers.items() if controller == CONTROLLER] or sorted(
+            ADOPTED
+        )
         if not chosen:
             cause = "it has no ingressClassName, and the cluster has other Ingress controllers"
         elif chosen in controllers:
@@ -143,7 +145,7 @@ def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
             grade=Grade.WRONG,
             state="may not be served" if chosen in controllers else "is not served",
             cause=cause,
-            remedy=f"check that a controller for it is running, or set ingressClassName: {ours[0]}",
+            remedy=f"check that a controller for it is running, or set ingressClassName: {builtin_classes[0]}",
         )
 
 

@@ -1,4 +1,4 @@
-"""Asks the nodes what only they know. Each question needs the right that would let the caller find out by hand.
+"""Queries node agents for live state. Each query needs the permission that the caller would need to check by hand.
 
     sockets         create pods/portforward     of that pod
     resolve         create pods/exec            of the client pod
@@ -47,7 +47,7 @@ class Right(NamedTuple):
 
 
 class Link(Protocol):
-    """The way to the agents, for one caller."""
+    """Sends questions to the agents on behalf of one caller."""
 
     def permits(self, right: Right) -> bool: ...
 

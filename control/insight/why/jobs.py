@@ -23,31 +23,34 @@ SIDECAR_DELAY_S: Final = 20  # a sidecar that watches the main container needs l
 
 
 def examine(view: View, job: Job) -> Iterator[Explanation]:
-    """Why a Job is done, or not."""
+    """Explain whether a Job has completed, has failed or is still running."""
     status = job.status
-    wanted = job.spec.completions or 1
-    state = f"has {status.succeeded} of {several(wanted, 'completion')}"
+    completions = job.spec.completions or 1
+    state = f"has {status.succeeded} of {several(completions, 'completion')}"
     if status.holds("Complete"):
         yield Explanation(grade=Grade.FINE, state=f"completed {view.age(status.completion_time)} ago")
         return
-    found = view.list(Pod, job.namespace, from_label_selector(job.spec.selector))
-    trouble = pods.in_trouble(view, [pod for pod in found if not _is_partly_done(pod)])
-    failed = next((one for one in status.conditions if one.type == "Failed" and one.status == "True"), None)
+    job_pods = view.list(Pod, job.namespace, from_label_selector(job.spec.selector))
+    problem = pods.worst_of_unready(view, [pod for pod in job_pods if not _is_partly_done(pod)])
+    failed = next(
+        (condition for condition in status.conditions if condition.type == "Failed" and condition.status == "True"),
+        None,
+    )
     if failed is not None:
         finding = Finding(text=f"{failed.reason}: {failed.message}", time=failed.last_transition_time)
-        gave_up = f"failed with {several(status.failed, 'failed pod')}"
+        failed_state = f"failed with {several(status.failed, 'failed pod')}"
         if failed.reason == "DeadlineExceeded":
             yield Explanation(
                 grade=Grade.WRONG,
-                state=gave_up if status.failed else "was terminated",
+                state=failed_state if status.failed else "was terminated",
                 cause=f"it did not complete within {job.spec.active_deadline_seconds} s (activeDeadlineSeconds)",
                 remedy="recreate the Job with a longer deadline, or make it faster",
                 findings=(finding,),
             )
-        elif trouble is not None:
-            yield trouble.behind(gave_up, finding)
+        elif problem is not None:
+            yield problem.behind(failed_state, finding)
         else:
-            yield Explanation(grade=Grade.WRONG, state=gave_up, cause=failed.message, findings=(finding,))
+            yield Explanation(grade=Grade.WRONG, state=failed_state, cause=failed.message, findings=(finding,))
         return
     if job.spec.suspend:
         yield Explanation(
@@ -58,11 +61,11 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
         )
         return
     refused = workloads.refusal(view, job, state)
-    if refused is not None and (refused.grade is Grade.WRONG or trouble is None):
+    if refused is not None and (refused.grade is Grade.WRONG or problem is None):
         yield refused
-    elif trouble is not None:
-        yield trouble.behind(state)
-    elif outliving := next(filter(None, (_outliving_container(view, pod) for pod in found)), None):
+    elif problem is not None:
+        yield problem.behind(state)
+    elif outliving := next(filter(None, (_outliving_container(view, pod) for pod in job_pods)), None):
         yield outliving.behind(state)
     else:
         since = view.age(status.start_time or job.metadata.creation_timestamp)
@@ -97,7 +100,7 @@ def _outliving_container(view: View, pod: Pod) -> Explanation | None:
 
 
 def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
-    """Why a CronJob starts Jobs, or none."""
+    """Explain whether a CronJob creates its Jobs on schedule."""
     spec, name = cron_job.spec, cron_job.name
     if spec.suspend:
         changed = workloads.change_of(view, cron_job, "spec.suspend")
@@ -111,8 +114,8 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
         return
     zone = ZoneInfo(spec.time_zone) if spec.time_zone and cron.zone_problem(spec.time_zone) is None else dt.UTC
     schedule = cron.parse(spec.schedule)
-    following = schedule.after(view.now.astimezone(zone))
-    if following is None:
+    next_time = schedule.after(view.now.astimezone(zone))
+    if next_time is None:
         yield Explanation(
             grade=Grade.WRONG,
             state="creates no Jobs",
@@ -120,19 +123,19 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
             remedy=f"fix the schedule: steer edit {label('cronjob', name)}",
         )
         return
-    next_run = f"next run at {rfc3339(following)}"
+    next_run = f"next run at {rfc3339(next_time)}"
     due = Finding(text=f"schedule {spec.schedule} ({spec.time_zone or 'UTC'}): {next_run}")
-    jobs = [job for job in view.list(Job, cron_job.namespace) if _is_of(job, cron_job)]
+    jobs = [job for job in view.list(Job, cron_job.namespace) if _is_owned_by(job, cron_job)]
     newest = max(jobs, key=lambda job: job.metadata.creation_timestamp, default=None)
-    trouble = next(examine(view, newest)) if newest is not None else None
-    if newest is not None and trouble is not None and trouble.grade is Grade.WRONG:
+    problem = next(examine(view, newest)) if newest is not None else None
+    if newest is not None and problem is not None and problem.grade is Grade.WRONG:
         if newest.status.finished:
-            yield trouble.behind("is on schedule, but its last Job failed", due)
+            yield problem.behind("is on schedule, but its last Job failed", due)
         elif spec.concurrency_policy == "Forbid":
             blocked = Finding(text=f"Job {newest.name} is still running, and concurrencyPolicy is Forbid")
-            yield trouble.behind("creates no new Job", blocked, due)
+            yield problem.behind("creates no new Job", blocked, due)
         else:
-            yield trouble.behind(f"started Job {newest.name}, which does not complete", due)
+            yield problem.behind(f"started Job {newest.name}, which does not complete", due)
     if missed := _missed_run(view, cron_job, schedule, zone):
         yield _why_missed(view, cron_job, jobs, missed).behind(f"missed its run at {rfc3339(missed)}", due)
     last = cron_job.status.last_schedule_time
@@ -176,6 +179,6 @@ def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.d
     )
 
 
-def _is_of(job: Job, cron_job: CronJob) -> bool:
+def _is_owned_by(job: Job, cron_job: CronJob) -> bool:
     owner = job.metadata.controller
     return owner is not None and owner.uid == cron_job.uid

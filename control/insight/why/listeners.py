@@ -15,8 +15,8 @@ from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.core import Container, ContainerPort, ServicePort
 
-MAX_PODS: Final = 10  # that are asked, of one Service or workload
-MAX_PORTS: Final = 8  # likewise
+MAX_PODS: Final = 10  # checked per Service or workload
+MAX_PORTS: Final = 8  # checked per Service or pod
 PROTOCOLS: Final = ("TCP", "UDP")  # whose sockets nodes list
 
 
@@ -128,7 +128,7 @@ def of_port(
 
 
 def _ports_behind(service: Service, port: ServicePort, pod: Pod) -> list[int]:
-    """The same for the Service's first ports, so that one question serves them all."""
+    """Return the target ports of `port` and of the Service's first ports, so that one query covers them all."""
     return sorted({target_port(pod, each) for each in (*service.spec.ports[:MAX_PORTS], port)} - {0})
 
 
@@ -160,9 +160,9 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
     ):
         return None
     (reply,) = view.nodes.sockets([pod], lambda _pod: [port.container_port for port in ports], owners=True)
-    wanted = {(port.protocol, port.container_port) for port in ports}
+    declared = {(port.protocol, port.container_port) for port in ports}
     for socket in reply.listening if isinstance(reply, Sockets) else ():
-        if (socket.protocol, socket.port) not in wanted:
+        if (socket.protocol, socket.port) not in declared:
             continue
         if socket.container not in ("", container.name):
             return Fault(

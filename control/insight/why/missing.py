@@ -16,29 +16,29 @@ _NO_CONFIG_KEY: Final = re.compile(r"(configmap|secret) references non-existent 
 _KINDS: Final = {"configmap": "ConfigMap", "secret": "Secret", "persistentvolumeclaim": "PersistentVolumeClaim"}
 
 
-def missing(view: View, pod: Pod, message: str, place: str) -> tuple[str, str]:
-    """What a message says is not there, and what to do; empty when it is about something else."""
-    if found := _NOT_FOUND.search(message):
-        kind, name = _KINDS[found[1].lower().removesuffix("s")], found[2]
+def missing(view: View, pod: Pod, message: str, workload: str) -> tuple[str, str]:
+    """Return the cause and the remedy for a missing object or key. Both are empty for other messages."""
+    if match := _NOT_FOUND.search(message):
+        kind, name = _KINDS[match[1].lower().removesuffix("s")], match[2]
         cause = f"{kind} {name} does not exist in namespace {pod.namespace}"
-        others = [one["metadata"]["namespace"] for one in view.list(kind) if one["metadata"]["name"] == name]
-        near = get_close_matches(name, [one["metadata"]["name"] for one in view.list(kind, pod.namespace)], 1)
-        if others:
+        other_namespaces = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]
+        similar_names = get_close_matches(name, [obj["metadata"]["name"] for obj in view.list(kind, pod.namespace)], 1)
+        if other_namespaces:
             return (
-                f"{cause}, only in {listed(others)}",
+                f"{cause}, only in {listed(other_namespaces)}",
                 "create it in the pod's namespace: pods cannot use objects from other namespaces",
             )
-        if near:
-            return f"{cause} (did you mean {near[0]}?)", f"create it, or {how_to_fix(place, 'the name')}"
-        return cause, f"create it, or {how_to_fix(place, 'the name')}"
-    if found := _NO_KEY.search(message):
-        key, kind, namespace, name = found.groups()
+        if similar_names:
+            return f"{cause} (did you mean {similar_names[0]}?)", f"create it, or {how_to_fix(workload, 'the name')}"
+        return cause, f"create it, or {how_to_fix(workload, 'the name')}"
+    if match := _NO_KEY.search(message):
+        key, kind, namespace, name = match.groups()
         return f"{kind} {name} has no key {key}{_keys(view, kind, namespace, name)}", (
-            f"add the key, or {how_to_fix(place, 'the key name')}"
+            f"add the key, or {how_to_fix(workload, 'the key name')}"
         )
-    if found := _NO_CONFIG_KEY.search(message):
-        return f"a {_KINDS[found[1].lower()]} that it mounts has no key {found[2]}", (
-            f"add the key, or {how_to_fix(place, 'the items of the volume')}"
+    if match := _NO_CONFIG_KEY.search(message):
+        return f"a {_KINDS[match[1].lower()]} that it mounts has no key {match[2]}", (
+            f"add the key, or {how_to_fix(workload, 'the items of the volume')}"
         )
     return "", ""
 
@@ -66,11 +66,11 @@ def _keys(view: View, kind: str, namespace: str, name: str) -> str:
     return f" (its keys: {listed(sorted(keys), 5)})" if keys else ""
 
 
-def how_to_fix(place: str, what: str) -> str:
+def how_to_fix(workload: str, change: str) -> str:
     """How to change a field of a pod. A pod or a Job must be replaced, because most of its fields are immutable."""
-    how = (
+    command = (
         "edit the manifest, then run steer replace --force -f FILE"
-        if place.startswith(("pod/", "job/"))
-        else f"steer edit {place}"
+        if workload.startswith(("pod/", "job/"))
+        else f"steer edit {workload}"
     )
-    return f"change {what} ({how})"
+    return f"change {change} ({command})"

@@ -19,40 +19,40 @@ PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPress
 
 
 def examine(view: View, node: Node) -> Iterator[Explanation]:
-    """Why a node is as it is."""
+    """Explain a node's readiness, resource pressure and cordoning."""
     pods = [pod for pod in view.list(Pod) if pod.spec.node_name == node.name and not pod.finished]
     ready = node.condition("Ready")
     if ready is None or ready.status != "True":
         message = ready.message if ready is not None else "the node has never reported its status"
-        silent = ready is None or ready.status == "Unknown"
+        no_heartbeat = ready is None or ready.status == "Unknown"
         since = f" for {view.age(ready.last_transition_time)}" if ready is not None else ""
         yield Explanation(
             grade=Grade.WRONG,
             state=f"has not been ready{since}",
-            cause="its agent has stopped sending heartbeats" if silent else message,
+            cause="its agent has stopped sending heartbeats" if no_heartbeat else message,
             remedy=(
                 "check that the host is up, that steer-node is running (systemctl status steer-node), and that it "
                 "can reach the control plane"
             )
-            if silent
+            if no_heartbeat
             else "check the agent's log on the host",
             findings=(Finding(text=message), *warnings(view, node)),
         )
     if problem := podnetwork.of_node(node):
         yield problem
     yield from kernel.of_node(view, node)
-    for kind, what in PRESSURES.items():
+    for kind, resource in PRESSURES.items():
         condition = node.condition(kind)
         if condition is not None and condition.status == "True":
             yield Explanation(
                 grade=Grade.WRONG,
                 state="accepts no new pods",
-                cause=f"it is low on {what}: {condition.message}",
-                remedy=f"free {what} on the host, or move pods to other nodes",
+                cause=f"it is low on {resource}: {condition.message}",
+                remedy=f"free {resource} on the host, or move pods to other nodes",
             )
     if node.spec.unschedulable:
         changed = change_of(view, node, "spec.unschedulable")
-        blocked = [one for pod in pods if (one := _blocking_budget(view, pod)) is not None]
+        blocked = [blocker for pod in pods if (blocker := _blocking_budget(view, pod)) is not None]
         yield Explanation(
             grade=Grade.WRONG if blocked else Grade.PAST,
             state=f"is cordoned, but still runs {several(len(pods), 'pod')}" if blocked else "accepts no new pods",
@@ -60,7 +60,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
             remedy="make the budget's other pods healthy, or add a replica" if blocked else _after_drain(view, node),
             findings=(*([changed] if changed is not None else []), *blocked[1:3]),
         )
-    taints = [f"{one.key}:{one.effect}" for one in node.spec.taints]
+    taints = [f"{taint.key}:{taint.effect}" for taint in node.spec.taints]
     findings = [Finding(text=f"taints: {listed(taints)}")] if taints else []
     if ready is not None and ready.status == "True":
         since = view.age(ready.last_transition_time)
@@ -76,7 +76,7 @@ def _after_drain(view: View, node: Node) -> str:
 
 
 def _blocking_budget(view: View, pod: Pod) -> Finding | None:
-    """The disruption budget that keeps a pod from being evicted; None: none does."""
+    """Describe the disruption budget that blocks a pod's eviction, if any."""
     for budget in view.list(PodDisruptionBudget, pod.namespace):
         if from_label_selector(budget.spec.selector).matches(pod.metadata.labels):
             status = budget.status
@@ -107,7 +107,7 @@ def _overlap(view: View, budget: PodDisruptionBudget) -> Explanation | None:
 
 
 def examine_budget(view: View, budget: PodDisruptionBudget) -> Iterator[Explanation]:
-    """Why a disruption budget allows evictions, or none."""
+    """Explain whether a disruption budget allows evictions."""
     status = budget.status
     if not status.expected_pods:
         yield Explanation(

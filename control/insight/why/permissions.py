@@ -28,29 +28,29 @@ def reason(view: View, denial: re.Match[str]) -> tuple[str, str]:
     """The cause and the remedy for a match of DENIAL."""
     user, verb, resource, group = denial["user"], denial["verb"], denial["resource"], denial["group"]
     namespace = denial["namespace"] or ""
-    what = f"{resource}.{group}" if group else resource
+    target = f"{resource}.{group}" if group else resource
     place = f"in namespace {namespace}" if namespace else "at cluster scope"
     account = user.removeprefix("system:serviceaccount:")
-    who = f"service account {account.replace(':', '/')}" if account != user else f"user {user}"
-    cause = f"{who} is not bound to a role that allows it to {verb} {what} {place}"
+    identity = f"service account {account.replace(':', '/')}" if account != user else f"user {user}"
+    cause = f"{identity} is not bound to a role that allows it to {verb} {target} {place}"
     if near_miss := _near_miss(view, denial):
         cause += f" ({near_miss.text})"
         if near_miss.remedy:
             return cause, near_miss.remedy
     subject = f"--serviceaccount {account}" if account != user else f"--user {shlex.quote(user)}"
-    scope, where = ("", f" -n {namespace}") if namespace else ("cluster", "")
+    scope, namespace_flag = ("", f" -n {namespace}") if namespace else ("cluster", "")
     plural, slash, subresource = resource.partition("/")
     name = re.sub(r"[^a-z0-9]+", "-", f"{account.rpartition(':')[2]} {verb} {resource}".lower()).strip("-")
-    bind = f"steer create {scope}rolebinding {name}{where}"
+    bind = f"steer create {scope}rolebinding {name}{namespace_flag}"
     if role := _role(view, verb, group, resource):
         return cause, f"an administrator can grant the role {role}: {bind} --clusterrole {role} {subject}"
     qualified = f"{plural}{'.' if group else ''}{group}{slash}{subresource}"
-    create = f"steer create {scope}role {name}{where} --verb {verb} --resource {qualified}"
+    create = f"steer create {scope}role {name}{namespace_flag} --verb {verb} --resource {qualified}"
     return cause, f"an administrator can grant this right: {create} && {bind} --{scope}role {name} {subject}"
 
 
 def _role(view: View, verb: str, group: str, resource: str) -> str:
-    """The weakest of the usual roles that allows something."""
+    """Return the least privileged default role that allows a request, or ""."""
     for name in DEFAULT_ROLES:
         rules = (view.get("ClusterRole", "", name) or {}).get("rules") or ()
         if any(not _mismatches(rule, verb, group, resource) for rule in rules):
@@ -60,8 +60,8 @@ def _role(view: View, verb: str, group: str, resource: str) -> str:
 
 def _mismatches(rule: Document, verb: str, group: str, resource: str) -> list[str]:
     """The fields of a rule that keep it from allowing a request for any object."""
-    wanted = (("verbs", verb), ("apiGroups", group), ("resources", resource))
-    fields = [field for field, value in wanted if not {value, "*"} & set(rule.get(field) or ())]
+    required = (("verbs", verb), ("apiGroups", group), ("resources", resource))
+    fields = [field for field, value in required if not {value, "*"} & set(rule.get(field) or ())]
     return [*fields, "resourceNames"] if rule.get("resourceNames") else fields
 
 
@@ -69,26 +69,26 @@ def _near_miss(view: View, denial: re.Match[str]) -> NearMiss | None:
     """A binding that was probably meant to allow the request, and what is wrong with it."""
     user, namespace = denial["user"], denial["namespace"] or ""
     request = denial["verb"], denial["group"], denial["resource"]
-    *home, name = user.removeprefix("system:serviceaccount:").split(":")
+    *account_namespace, name = user.removeprefix("system:serviceaccount:").split(":")
     bindings = [*view.list("ClusterRoleBinding"), *(view.list("RoleBinding") or view.list("RoleBinding", namespace))]
     for binding in bindings:
         subjects = [subject for subject in binding.get("subjects") or () if subject["name"] in (name, user)]
         if not subjects:
             continue
-        place, reference = binding["metadata"].get("namespace", ""), binding["roleRef"]
+        binding_namespace, reference = binding["metadata"].get("namespace", ""), binding["roleRef"]
         title, role = f"{binding['kind']} {binding['metadata']['name']}", f"{reference['kind']} {reference['name']}"
-        role_place = place if reference["kind"] == "Role" else ""
-        rules = (view.get(reference["kind"], role_place, reference["name"]) or {}).get("rules") or ()
+        role_namespace = binding_namespace if reference["kind"] == "Role" else ""
+        rules = (view.get(reference["kind"], role_namespace, reference["name"]) or {}).get("rules") or ()
         allows = any(not _mismatches(rule, *request) for rule in rules)
-        applies = place in ("", namespace)
-        if not any(_user_of(subject, place) == user for subject in subjects):
-            if allows and applies and home:
-                text = f"{title} names {_user_of(subjects[0], place)} instead"
-                return NearMiss(text, _fix_subject(view, binding, subjects[0], home[0]))
+        applies = binding_namespace in ("", namespace)
+        if not any(_user_of(subject, binding_namespace) == user for subject in subjects):
+            if allows and applies and account_namespace:
+                text = f"{title} names {_user_of(subjects[0], binding_namespace)} instead"
+                return NearMiss(text, _fix_subject(view, binding, subjects[0], account_namespace[0]))
         elif not applies:
             if allows:
-                return NearMiss(f"{title} grants it only in namespace {place}")
-        elif view.is_missing(reference["kind"], role_place, reference["name"]):
+                return NearMiss(f"{title} grants it only in namespace {binding_namespace}")
+        elif view.is_missing(reference["kind"], role_namespace, reference["name"]):
             return NearMiss(f"{title} refers to {role}, which does not exist")
         else:
             for rule in rules:
@@ -99,17 +99,17 @@ def _near_miss(view: View, denial: re.Match[str]) -> NearMiss | None:
     return None
 
 
-def _fix_subject(view: View, binding: Document, subject: Document, home: str) -> str:
+def _fix_subject(view: View, binding: Document, subject: Document, account_namespace: str) -> str:
     """How to correct a subject with the wrong namespace. A ClusterRoleBinding of an existing account is left alone."""
-    place, name = binding["metadata"].get("namespace", ""), binding["metadata"]["name"]
+    binding_namespace, name = binding["metadata"].get("namespace", ""), binding["metadata"]["name"]
     if subject["kind"] != "ServiceAccount":
         return ""
-    is_unused = view.is_missing("ServiceAccount", subject.get("namespace") or place, subject["name"])
-    if not place and not is_unused:
+    is_unused = view.is_missing("ServiceAccount", subject.get("namespace") or binding_namespace, subject["name"])
+    if not binding_namespace and not is_unused:
         return ""
     alternative = "" if is_unused else ", or add a second subject if both accounts need the role"
-    edit = f"steer edit {label(binding['kind'], name)}{f' -n {place}' if place else ''}"
-    return f"an administrator can change the subject's namespace to {home}{alternative}: {edit}"
+    edit = f"steer edit {label(binding['kind'], name)}{f' -n {binding_namespace}' if binding_namespace else ''}"
+    return f"an administrator can change the subject's namespace to {account_namespace}{alternative}: {edit}"
 
 
 def _user_of(subject: Document, binding_namespace: str) -> str:

@@ -1,7 +1,7 @@
 """Explains why a pod is not scheduled, or why it is on its node, by running the scheduler's rules again.
 
-Decisions of the scheduler are pure, so nothing of them is kept. For a pod that waits they are made on the present
-state; for one that has a node, on the state just before it got it, as far as history reaches.
+Scheduling decisions are pure functions, so they are recomputed instead of stored. A pending pod is checked against the
+current state. A scheduled pod is checked against the state just before its binding, if the history still has it.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from steersman.types.storage import (
 
 STATE: Final = "is pending"
 PROFILE: Final = Profile()
-# What each score stands for, in the reader's words.
+# How an answer describes a win in each score plug-in.
 SCORES: Final = {
     "TaintToleration": "other nodes have PreferNoSchedule taints",
     "NodeAffinity": "it best matched the pod's preferred node affinity",
@@ -52,12 +52,12 @@ SCORES: Final = {
 }
 
 
-# --- pods that wait -------------------------------------------------------------------------------------------------
+# --- pending pods ---
 
 
-def pending(view: View, pod: Pod, place_of: str) -> Explanation:
-    """Why a pod has no node."""
-    if gates := [str(one.get("name")) for one in pod.spec.scheduling_gates]:
+def pending(view: View, pod: Pod, workload: str) -> Explanation:
+    """Explain why a pod is not scheduled. `workload` is the object to edit, such as "deployment/web"."""
+    if gates := [str(gate.get("name")) for gate in pod.spec.scheduling_gates]:
         return Explanation(
             grade=Grade.WAITING,
             state=STATE,
@@ -74,7 +74,7 @@ def pending(view: View, pod: Pod, place_of: str) -> Explanation:
     scheduled = pod.condition("PodScheduled")
     nodes = node_table(view)
     hidden = {"nodes", "pods"} & view.hidden.keys()
-    if hidden:  # then the scheduler's own words must do
+    if hidden:  # the decision cannot be recomputed, so quote the scheduler's message
         message = scheduled.message if scheduled is not None else ""
         cause = f"the scheduler reports: {message.rstrip('.')}" if message else ""
         return Explanation(grade=Grade.WRONG if cause else Grade.WAITING, state=STATE, cause=cause)
@@ -104,7 +104,7 @@ def pending(view: View, pod: Pod, place_of: str) -> Explanation:
     names = [claim.name for claim in info.claims] if refused.plugin == "VolumeBinding" else []
     if (unbound := claims.of_pod(view, pod.namespace, names)) and unbound.cause:
         return replace(unbound.behind(STATE, *findings), grade=Grade.WRONG)
-    cause, remedy = _refused(view, nodes, info, refused, eligible, place_of)
+    cause, remedy = _explain_refusal(view, nodes, info, refused, eligible, workload)
     return Explanation(grade=Grade.WRONG, state=STATE, cause=cause, remedy=remedy, findings=findings)
 
 
@@ -128,27 +128,27 @@ def _decisive_refusal(nodes: NodeTable, pod: PodInfo, refused: Sequence[RefusalC
     return max(counts, key=lambda refusal: refusal.count), eligible
 
 
-def _refused(
-    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, place_of: str
+def _explain_refusal(
+    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, workload: str
 ) -> tuple[str, str]:
     """The cause and the remedy for a refusal of the eligible nodes."""
     noun = "node" if eligible.sum() == nodes.count else "eligible node"
     match refused.plugin:
         case "NodeResourcesFit":
-            return _insufficient_resources(view, nodes, pod, refused, eligible, noun, place_of)
+            return _insufficient_resources(view, nodes, pod, refused, eligible, noun, workload)
         case "NodeUnschedulable":
             names = nodes.named(nodes.unschedulable & eligible)
             if tied := claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims]):
                 return tied
             return f"node {listed(names)} is cordoned", f"uncordon it: steer uncordon {names[0]}"
         case "TaintToleration":
-            return _taint(view, set(nodes.named(eligible)), refused)
+            return _untolerated_taint(view, set(nodes.named(eligible)), refused)
         case "NodeAffinity":
-            return _labels(nodes, pod, place_of)
+            return _unmatched_labels(nodes, pod, workload)
         case "NodeName":
-            return f"its nodeName is {pod.node_name}, and that node does not exist", f"fix nodeName in {place_of}"
+            return f"its nodeName is {pod.node_name}, and that node does not exist", f"fix nodeName in {workload}"
         case "NodePorts":
-            return _ports(nodes, pod, noun)
+            return _port_conflict(nodes, pod, noun)
         case "VolumeBinding":
             tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims])
             return tied or (refused.reason, f"check its claims: steer why pvc/{pod.claims[0].name}")
@@ -159,25 +159,25 @@ def _refused(
             if absent := next((key for key in keys if not (nodes.codes(key)[0] >= 0).any()), ""):
                 return (
                     f"no node has the label {absent}, which is its topologyKey",
-                    f"label the nodes, or fix topologyKey in {place_of}",
+                    f"label the nodes, or fix topologyKey in {workload}",
                 )
             if refused.reason == AFFINITY:
                 partners = listed(str(term.pods.selector) for term in pod.affinity)
                 return (
                     f"its pod affinity requires a pod with {partners} nearby, and no {noun} has one",
-                    f"start that pod, or fix the rule in {place_of}",
+                    f"start that pod, or fix the rule in {workload}",
                 )
             rule = "anti-affinity" if "anti-affinity" in refused.reason else "affinity"
             rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
             return (
                 f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})",
-                f"run fewer replicas, add nodes, or make the rule preferred instead of required in {place_of}",
+                f"run fewer replicas, add nodes, or make the rule preferred instead of required in {workload}",
             )
     return refused.reason, ""
 
 
 def _insufficient_resources(
-    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, noun: str, place_of: str
+    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, noun: str, workload: str
 ) -> tuple[str, str]:
     resource = refused.reason.removeprefix("Insufficient ")
     if refused.reason == "Too many pods":
@@ -195,22 +195,22 @@ def _insufficient_resources(
         return f"it requests {text} {resource}, and {shortage[0]}", shortage[1]
     if not largest and "/" in resource:
         return f"it requests {text} {resource}, and no {noun} provides that resource", (
-            f"install the device plug-in for {resource}, or fix the requests in {place_of}"
+            f"install the device plug-in for {resource}, or fix the requests in {workload}"
         )
     if not largest:
-        return f"it requests {text} {resource}, and no {noun} provides that resource", f"fix the requests in {place_of}"
+        return f"it requests {text} {resource}, and no {noun} provides that resource", f"fix the requests in {workload}"
     if requested > largest:
-        most = quantity.render(resource, largest)
-        return f"it requests {text} {resource}, and the largest {noun} has {most}", (
-            f"lower the request in {place_of}, or add a larger node"
+        largest_text = quantity.render(resource, largest)
+        return f"it requests {text} {resource}, and the largest {noun} has {largest_text}", (
+            f"lower the request in {workload}, or add a larger node"
         )
-    left = quantity.render(resource, max(free, 0))
-    return f"it requests {text} {resource}, and no {noun} has more than {left} free", (
-        f"lower the request in {place_of}, delete other pods, or add a node"
+    free_text = quantity.render(resource, max(free, 0))
+    return f"it requests {text} {resource}, and no {noun} has more than {free_text} free", (
+        f"lower the request in {workload}, delete other pods, or add a node"
     )
 
 
-def _taint(view: View, eligible: set[str], refused: RefusalCount) -> tuple[str, str]:
+def _untolerated_taint(view: View, eligible: set[str], refused: RefusalCount) -> tuple[str, str]:
     key = refused.reason.partition("{")[2].partition(":")[0]
     names = [
         node.name
@@ -225,18 +225,18 @@ def _taint(view: View, eligible: set[str], refused: RefusalCount) -> tuple[str, 
     )
 
 
-def _labels(nodes: NodeTable, pod: PodInfo, place_of: str) -> tuple[str, str]:
+def _unmatched_labels(nodes: NodeTable, pod: PodInfo, workload: str) -> tuple[str, str]:
     for key, value in pod.node_selector.items():
         column, values = nodes.codes(key)
         if value not in values:
-            there = [one for one in values if one]
+            existing_values = [existing for existing in values if existing]
             hint = (
-                f" (existing values: {listed(f'{key}={one}' for one in there)})"
-                if there and (column >= 0).any()
+                f" (existing values: {listed(f'{key}={existing}' for existing in existing_values)})"
+                if existing_values and (column >= 0).any()
                 else ""
             )
             return f"no node has the label {key}={value}{hint}", (
-                f"fix nodeSelector in {place_of}, or label a node: "
+                f"fix nodeSelector in {workload}, or label a node: "
                 f"steer label node {nodes.named(nodes.alive)[0]} {key}={value} --overwrite"
             )
     terms = pod.required_nodes.node_selector_terms if pod.required_nodes is not None else ()
@@ -249,74 +249,78 @@ def _labels(nodes: NodeTable, pod: PodInfo, place_of: str) -> tuple[str, str]:
     )
     selector = ",".join(f"{key}={value}" for key, value in pod.node_selector.items())
     required = listed(filter(None, (selector and f"node selector ({selector})", rules and f"node affinity ({rules})")))
-    return f"no node matches its {required}", f"change that requirement in {place_of}, or label a node"
+    return f"no node matches its {required}", f"change that requirement in {workload}, or label a node"
 
 
-def _ports(nodes: NodeTable, pod: PodInfo, noun: str) -> tuple[str, str]:
-    wanted = ", ".join(str(port) for _, _, port in sorted(pod.ports))
+def _port_conflict(nodes: NodeTable, pod: PodInfo, noun: str) -> tuple[str, str]:
+    host_ports = ", ".join(str(port) for _, _, port in sorted(pod.ports))
     holders = [
         nodes.pods[uid][1].key
         for by_pod in nodes.ports.values()
         for uid, ports in by_pod.items()
         if uid != pod.uid and clash(pod.ports, ports)
     ]
-    return f"its host port {wanted} is in use on every {noun}, by {listed(holders)}", (
+    return f"its host port {host_ports} is in use on every {noun}, by {listed(holders)}", (
         "replace hostPort with a Service, or run at most one of these pods per node"
     )
 
 
-# --- pods that have a node ------------------------------------------------------------------------------------------
+# --- scheduled pods ---
 
 
 def chosen(view: View, pod: Pod) -> Finding | None:
-    """Why a pod is on its node."""
+    """Explain how a pod was assigned to its node."""
     node, resource = pod.spec.node_name, view.resource(Pod)
     if not node or resource is None:
         return None
     writes = view.current_writes(resource, pod.namespace, pod.name)
-    first = next((one for one in reversed(writes) if Pod.decode(one.kv.value).spec.node_name), None) if writes else None
-    if first is None:
+    binding = (
+        next((write for write in reversed(writes) if Pod.decode(write.kv.value).spec.node_name), None)
+        if writes
+        else None
+    )
+    if binding is None:
         return None
-    if first.kv.create_revision == first.kv.mod_revision:
-        return Finding(text=f"it is on {node} because {writer(first.cause.actor)} created it with spec.nodeName")
-    if first is writes[-1]:
+    if binding.kv.create_revision == binding.kv.mod_revision:
+        return Finding(text=f"it is on {node} because {writer(binding.cause.actor)} created it with spec.nodeName")
+    if binding is writes[-1]:
         return Finding(text=f"it was scheduled to {node} before the history begins")
-    if first.cause.actor != "scheduler":
-        return Finding(text=f"{writer(first.cause.actor)} bound it to {node}")
+    if binding.cause.actor != "scheduler":
+        return Finding(text=f"{writer(binding.cause.actor)} bound it to {node}")
     try:
-        reason = _reason(view.at(first.kv.mod_revision - 1), pod, node)
+        reason = _reason(view.at(binding.kv.mod_revision - 1), pod, node)
     except CompactedError:
         reason = "the reason is no longer in the history"
-    return Finding(text=f"the scheduler chose {node}: {reason}", revision=first.kv.mod_revision) if reason else None
+    return Finding(text=f"the scheduler chose {node}: {reason}", revision=binding.kv.mod_revision) if reason else None
 
 
 def _reason(view: View, pod: Pod, node: str) -> str:
-    """Why the scheduler takes a node, on the state that a view shows; "" when that can't be determined."""
+    """Return why the scheduler chooses `node` in the view's state, or "" if that cannot be determined."""
     nodes = node_table(view)
     if node not in nodes.rows or "nodes" in view.hidden or "pods" in view.hidden:
         return ""
-    info = msgspec.structs.replace(pod_info(pod), node_name="")  # as it was before it had one
-    left, lost = nodes.alive.copy(), []
+    info = msgspec.structs.replace(pod_info(pod), node_name="")  # as before its binding
+    feasible, rejections = nodes.alive.copy(), []
     for rule in PROFILE.filters:
         for refusal in rule.refuse(info, nodes):
-            hit = refusal.nodes & left
-            if hit.any():
-                left &= ~refusal.nodes
-                lost.append(f"{listed(nodes.named(hit))}: {refusal.reason}")
+            rejected = refusal.nodes & feasible
+            if rejected.any():
+                feasible &= ~refusal.nodes
+                rejections.append(f"{listed(nodes.named(rejected))}: {refusal.reason}")
     row = nodes.rows[node]
-    if not left[row]:
-        return ""  # something that history does not show was different
-    others = [other for other in np.flatnonzero(left) if other != row]
+    if not feasible[row]:
+        return ""  # the decision depended on state that the history does not have
+    others = [other for other in np.flatnonzero(feasible) if other != row]
     if not others:
-        return f"it was the only feasible node ({'; '.join(lost)})" if lost else "it was the only node"
-    total = rate(nodes, info, PROFILE, left)
-    rival = max(others, key=lambda other: float(total[other]))
-    if total[row] - total[rival] < 0.5:  # of some hundred: as good as equal
+        return f"it was the only feasible node ({'; '.join(rejections)})" if rejections else "it was the only node"
+    total = rate(nodes, info, PROFILE, feasible)
+    runner_up = max(others, key=lambda other: float(total[other]))
+    if total[row] - total[runner_up] < 0.5:  # a tie, because scores are in the hundreds
         return f"it had the same score as {listed(nodes.names[other] for other in others)}"
     margins = {}
     for score in PROFILE.scores:
-        rated = np.broadcast_to(score.rate(info, nodes, left), left.shape)
-        margins[score.name] = score.weight * float(rated[row] - rated[rival])
+        rated = np.broadcast_to(score.rate(info, nodes, feasible), feasible.shape)
+        margins[score.name] = score.weight * float(rated[row] - rated[runner_up])
     best = max(margins, key=lambda name: margins[name])
     return f"of {several(len(others) + 1, 'feasible node')}, {SCORES.get(best, best)}"
 
@@ -338,10 +342,10 @@ def node_table(view: View) -> NodeTable:
         nodes.set_node(node)
     for namespace in view.list(Namespace):
         nodes.label_namespace(namespace.name, namespace.metadata.labels)
-    for pod in _placed(view):
+    for pod in _scheduled_pods(view):
         nodes.place(pod_info(pod), pod.spec.node_name)
     return nodes
 
 
-def _placed(view: View) -> Iterator[Pod]:
+def _scheduled_pods(view: View) -> Iterator[Pod]:
     return (pod for pod in view.list(Pod) if pod.spec.node_name and not pod.finished)

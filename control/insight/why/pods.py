@@ -17,9 +17,9 @@ from steersman.answers import Finding
 from steersman.references import claim_names
 from steersman.types import KubeObject, Node, Pod
 
-MAX_EXAMINED_PODS: Final = 10  # of many pods in trouble: the others have the same problem
-LONGEST_START_S: Final = 120  # without an event that explains it, a longer start is not normal
-LEAST_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
+MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
+MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
+MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
 # What ended a pod, by the reason in its condition DisruptionTarget.
 DISRUPTIONS: Final = {
     "PreemptionByScheduler": "it was preempted by a pod with higher priority",
@@ -30,93 +30,93 @@ DISRUPTIONS: Final = {
 }
 
 
-def place_of(view: View, pod: KubeObject) -> str:
-    """Where the fields of a pod are fixed: at the object that makes it, or that makes what makes it."""
-    found, owner = label("pod", pod.name), pod.metadata.controller
+def workload_of(view: View, pod: KubeObject) -> str:
+    """Return the workload whose template defines this pod, such as "deployment/web", or else the pod itself."""
+    workload, owner = label("pod", pod.name), pod.metadata.controller
     for _ in range(4):
         if owner is None:
             break
-        found = label(owner.kind, owner.name)
+        workload = label(owner.kind, owner.name)
         document = view.get(f"{owner.api_version}/{owner.kind}", pod.namespace, owner.name)
         owners = (document or {"metadata": {}})["metadata"].get("ownerReferences") or ()
-        above = next((one for one in owners if one.get("controller")), None)
-        owner = type(owner).from_dict(above) if above is not None else None
-    return found
+        parent = next((ref for ref in owners if ref.get("controller")), None)
+        owner = type(owner).from_dict(parent) if parent is not None else None
+    return workload
 
 
 def examine(view: View, pod: Pod) -> Iterator[Explanation]:
-    """Why a pod is as it is."""
-    place = place_of(view, pod)
-    for explanation in _examine(view, pod, place):
-        yield replace(explanation, origin=explanation.origin or place)
+    """Explain the state of a pod."""
+    workload = workload_of(view, pod)
+    for explanation in _examine(view, pod, workload):
+        yield replace(explanation, origin=explanation.origin or workload)
 
 
-def _examine(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
+def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
     if pod.status.phase == "Succeeded":
         yield Explanation(grade=Grade.FINE, state="completed successfully")
         return
     if pod.status.phase == "Failed" and pod.status.reason and JOB_FAILED not in pod.metadata.annotations:
-        yield _ended_by_node(view, pod, place)
+        yield _ended_by_node(view, pod, workload)
         return
     if not pod.spec.node_name:
         waiting = view.get(views.Pod, pod.namespace, pod.name)
         assert waiting is not None
-        yield placement.pending(view, waiting, place)
+        yield placement.pending(view, waiting, workload)
         return
-    if not pod.status.container_statuses and (absent := absent_node(view, pod.spec.node_name, place)):
+    if not pod.status.container_statuses and (absent := absent_node(view, pod.spec.node_name, workload)):
         yield absent
         return
-    silent = _node_unreachable(view, pod)
-    if silent is not None:
-        yield replace(silent, origin=label("node", pod.spec.node_name))
+    unreachable = _node_unreachable(view, pod)
+    if unreachable is not None:
+        yield replace(unreachable, origin=label("node", pod.spec.node_name))
         return
-    if millibytes := _millibytes(pod, place):
+    if millibytes := _millibytes(pod, workload):
         yield millibytes
-    found = list(containers.examine(view, pod, place))
-    yield from found
-    if not pod.ready and not any(one.grade < Grade.PAST for one in found):
-        yield _not_ready(view, pod, place)
-    yield from configuration.outdated(view, pod, place)
+    container_problems = list(containers.examine(view, pod, workload))
+    yield from container_problems
+    if not pod.ready and not any(problem.grade < Grade.PAST for problem in container_problems):
+        yield _not_ready(view, pod, workload)
+    yield from configuration.outdated(view, pod, workload)
     yield from podnetwork.of_pods(view, [pod], "has no working network")
     for shortage in capacity.of_claims(view, pod.namespace, claim_names(pod)):
-        if not any(shortage.cause in explanation.cause for explanation in found):
+        if not any(shortage.cause in explanation.cause for explanation in container_problems):
             is_broken = shortage.state == capacity.NOT_WRITABLE
             yield shortage if is_broken else replace(shortage, grade=Grade.PAST, state="may run out of disk space")
     if pod.ready:
-        since = pod.condition("Ready")
-        age = view.age(since.last_transition_time) if since is not None else ""
+        ready_condition = pod.condition("Ready")
+        age = view.age(ready_condition.last_transition_time) if ready_condition is not None else ""
         yield Explanation(grade=Grade.FINE, state=f"is running on {pod.spec.node_name} and has been ready for {age}")
 
 
-def absent_node(view: View, name: str, place: str) -> Explanation | None:
+def absent_node(view: View, name: str, workload: str) -> Explanation | None:
     """A nodeName that names no node. The cluster deletes such pods, so a workload may have none to examine."""
     if not name or not view.is_missing(Node, "", name):
         return None
     cause = f"its nodeName is {name}, and that node does not exist"
-    return Explanation(grade=Grade.WRONG, state="cannot start", cause=cause, remedy=how_to_fix(place, "nodeName"))
+    return Explanation(grade=Grade.WRONG, state="cannot start", cause=cause, remedy=how_to_fix(workload, "nodeName"))
 
 
-def _millibytes(pod: Pod, place: str) -> Explanation | None:
+def _millibytes(pod: Pod, workload: str) -> Explanation | None:
     """A memory limit with the suffix m, where Mi was meant."""
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         limit = str(container.resources.limits.get("memory", ""))
-        if limit.endswith("m") and quantity.parse(limit) < LEAST_MEMORY_BYTES:
+        if limit.endswith("m") and quantity.parse(limit) < MIN_MEMORY_BYTES:
             return Explanation(
                 grade=Grade.WRONG,
                 state="has no effective memory limit" if pod.ready else "cannot start",
                 cause=f"the memory limit of container {container.name} is {limit}, and m means thousandths of a byte",
-                remedy=how_to_fix(place, f"the limit to {limit[:-1]}Mi"),
+                remedy=how_to_fix(workload, f"the limit to {limit[:-1]}Mi"),
             )
     return None
 
 
-def _ended_by_node(view: View, pod: Pod, place: str) -> Explanation:
-    """A pod that its node terminated, or never started."""
+def _ended_by_node(view: View, pod: Pod, workload: str) -> Explanation:
+    """Explain a pod that its node terminated or rejected."""
     message = pod.status.message or pod.status.reason
     remedies = {
-        "Evicted": _eviction_remedy(message, place),
+        "Evicted": _eviction_remedy(message, workload),
         "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
-        "PodOSNotSupported": f"nodes run only Linux pods: {how_to_fix(place, 'os.name to linux, with Linux images')}",
+        "PodOSNotSupported": f"nodes run only Linux pods: {how_to_fix(workload, 'os.name to linux, with Linux images')}",
         "NodePorts": "remove hostPort, or let the scheduler choose the node",
     }
     state = "was evicted" if pod.status.reason == "Evicted" else "failed"
@@ -129,17 +129,17 @@ def _ended_by_node(view: View, pod: Pod, place: str) -> Explanation:
     )
 
 
-def _eviction_remedy(message: str, place: str) -> str:
+def _eviction_remedy(message: str, workload: str) -> str:
     """A pod that exceeded its own limit needs a higher limit. Requests matter only when the node runs low."""
     if message.startswith("Usage of EmptyDir volume"):
-        return f"raise that volume's sizeLimit in {place}, or write less to it"
+        return f"raise that volume's sizeLimit in {workload}, or write less to it"
     if "ephemeral local storage usage exceeds" in message or "local ephemeral storage limit" in message:
-        return f"raise resources.limits.ephemeral-storage in {place}, or write less to its files, logs and emptyDirs"
+        return f"raise resources.limits.ephemeral-storage in {workload}, or write less to its files, logs and emptyDirs"
     return "reduce its usage, or set resource requests that cover its needs"
 
 
 def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
-    """A pod whose node is not heard from."""
+    """Explain a pod whose node was deleted or sends no heartbeats."""
     ready = pod.condition("Ready")
     if ready is None or ready.reason != views.NODE_NOT_READY:
         return None
@@ -168,15 +168,15 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     )
 
 
-def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
-    """A pod that no container keeps from being ready, as far as their statuses show."""
+def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
+    """Explain an unready pod whose container statuses show no problem."""
     events = view.events(pod.uid, pod.namespace)
-    failed = next((one for one in reversed(events) if one.reason in ("FailedMount", "FailedAttachVolume")), None)
-    running = any(one.state.running is not None for one in pod.status.container_statuses)
+    failed = next((event for event in reversed(events) if event.reason in ("FailedMount", "FailedAttachVolume")), None)
+    running = any(status.state.running is not None for status in pod.status.container_statuses)
     if failed is not None and not running:
         if fixed := created_since(view, pod, failed.message):
             return fixed
-        cause, remedy = missing(view, pod, failed.message, place)
+        cause, remedy = missing(view, pod, failed.message, workload)
         return Explanation(
             grade=Grade.WRONG,
             state="cannot start",
@@ -185,9 +185,9 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
             findings=(finding_of(failed),),
             origin=origin_in(failed.message),
         )
-    if trouble := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
-        return trouble.behind("cannot start")
-    sandbox = next((one for one in reversed(events) if one.reason == "FailedCreatePodSandBox"), None)
+    if problem := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
+        return problem.behind("cannot start")
+    sandbox = next((event for event in reversed(events) if event.reason == "FailedCreatePodSandBox"), None)
     if sandbox is not None and not running:
         return Explanation(
             grade=Grade.WRONG,
@@ -197,7 +197,7 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
         )
     condition = pod.condition("Ready")
     if condition is not None and condition.reason == "ReadinessGatesNotReady":
-        gates = [one.condition_type for one in pod.spec.readiness_gates]
+        gates = [gate.condition_type for gate in pod.spec.readiness_gates]
         return Explanation(
             grade=Grade.WAITING,
             state="is not ready",
@@ -205,19 +205,19 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
             remedy="check that the controller that sets this condition is running",
             findings=(Finding(text=condition.message),),
         )
-    doing = events[-1] if events else None
-    begun = view.age(pod.status.start_time or pod.metadata.creation_timestamp)
-    what = f"the containers of pod {pod.name} " + ("are starting" if not running else "have just started")
-    if doing is not None and doing.reason == "Pulling":
-        what = f"the image of pod {pod.name} is being pulled: {doing.message.partition(' image ')[2]}"
-    elif view.seconds_since(pod.status.start_time or pod.metadata.creation_timestamp) > LONGEST_START_S:
+    last_event = events[-1] if events else None
+    age = view.age(pod.status.start_time or pod.metadata.creation_timestamp)
+    activity = f"the containers of pod {pod.name} " + ("are starting" if not running else "have just started")
+    if last_event is not None and last_event.reason == "Pulling":
+        activity = f"the image of pod {pod.name} is being pulled: {last_event.message.partition(' image ')[2]}"
+    elif view.seconds_since(pod.status.start_time or pod.metadata.creation_timestamp) > MAX_START_S:
         ruled_out = Finding(
             text="ruled out: scheduling, the node's heartbeat, image pulls, volumes, crashes and probes"
         )
         return Explanation(
             grade=Grade.WRONG,
             state="is not ready",
-            cause=f"pod {pod.name} has not become ready in {begun}, for an unknown reason",
+            cause=f"pod {pod.name} has not become ready in {age}, for an unknown reason",
             remedy=f"read its events: steer describe pod {pod.name}",
             findings=(ruled_out, *warnings(view, pod)),
             undecided=True,
@@ -225,45 +225,45 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
     return Explanation(
         grade=Grade.WAITING,
         state="is not ready yet",
-        cause=f"{what} (for {begun})",
-        findings=(finding_of(doing),) if doing is not None else (),
+        cause=f"{activity} (for {age})",
+        findings=(finding_of(last_event),) if last_event is not None else (),
     )
 
 
 def notes(view: View, pod: Pod) -> Iterator[Finding]:
-    """What else one may ask about a pod: why it is on its node."""
-    found = view.get(views.Pod, pod.namespace, pod.name)
-    reason = placement.chosen(view, found) if found is not None else None
+    """Yield a finding that says why a pod is on its node."""
+    pod_view = view.get(views.Pod, pod.namespace, pod.name)
+    reason = placement.chosen(view, pod_view) if pod_view is not None else None
     if reason is not None:
         yield reason
 
 
-def in_trouble(view: View, pods: Sequence[Pod]) -> Explanation | None:
-    """The most severe explanation among pods that are not ready, with how many it holds for."""
+def worst_of_unready(view: View, pods: Sequence[Pod]) -> Explanation | None:
+    """Return the most severe explanation among unready pods, noting how many share its cause."""
     unready = [pod for pod in pods if not pod.ready and pod.status.phase != "Succeeded"]
     return _most_severe(view, sorted(unready, key=lambda pod: (pod.deleting, pod.finished)), Grade.WAITING)
 
 
-def despite_ready(view: View, pods: Sequence[Pod], state: str) -> Explanation | None:
+def worst_of_ready(view: View, pods: Sequence[Pod], state: str) -> Explanation | None:
     """The most severe explanation among ready pods, for their workload. Pods that restarted are examined first."""
     ready = [pod for pod in pods if pod.ready and not pod.deleting]
     ready.sort(key=lambda pod: -sum(status.restart_count for status in pod.status.container_statuses))
-    trouble = _most_severe(view, ready, Grade.PAST)
-    if trouble is None:
+    problem = _most_severe(view, ready, Grade.PAST)
+    if problem is None:
         return None
-    return trouble.behind(f"{state}, but a pod {trouble.state.removeprefix('is running, but ')}")
+    return problem.behind(f"{state}, but a pod {problem.state.removeprefix('is running, but ')}")
 
 
 def _most_severe(view: View, pods: Sequence[Pod], mildest: Grade) -> Explanation | None:
-    troubles = []
+    problems = []
     for pod in pods[:MAX_EXAMINED_PODS]:
         first = next(iter(by_severity(examine(view, pod))), None)
         if first is not None and first.grade <= mildest:
-            troubles.append((pod, first))
-    if not troubles:
+            problems.append((pod, first))
+    if not problems:
         return None
-    pod, worst = min(troubles, key=lambda trouble: (trouble[1].grade, trouble[1].undecided))
-    same = sum(explanation.cause == worst.cause for _, explanation in troubles)
+    pod, worst = min(problems, key=lambda problem: (problem[1].grade, problem[1].undecided))
+    same = sum(explanation.cause == worst.cause for _, explanation in problems)
     others = f" (same cause in {several(same - 1, 'other pod')})" if same > 1 else ""
     text = f"Pod {pod.name} {worst.state.rstrip(',')}{others}"
     return replace(worst, findings=(Finding(text=text, object=label("pod", pod.name), findings=worst.findings),))

@@ -15,7 +15,7 @@ from steersman._shared.inspections import Sockets
 from steersman.types import Event, Pod
 from steersman.types.core import Container, Probe
 
-_FINAL_ANSWER: Final = re.compile(r"statuscode: 4|not found|no such file")  # failures that waiting does not fix
+_PERMANENT_FAILURE: Final = re.compile(r"statuscode: 4|not found|no such file")  # failures that waiting does not fix
 
 
 def probe_of(container: Container, kind: str) -> Probe | None:
@@ -34,11 +34,11 @@ def last_failure(events: Sequence[Event], kind: str) -> str:
 
 def may_be_starting(probe: Probe, failure: str, running_s: float) -> bool:
     """Whether the failures so far are normal for an application that is starting."""
-    return not failure or (running_s < _allowed_s(probe) and not _FINAL_ANSWER.search(failure))
+    return not failure or (running_s < _allowed_s(probe) and not _PERMANENT_FAILURE.search(failure))
 
 
 def explain(
-    view: View, pod: Pod, container: Container, *, title: str, kind: str, failure: str, place: str
+    view: View, pod: Pod, container: Container, *, title: str, kind: str, failure: str, workload: str
 ) -> tuple[str, str]:
     """The cause and the remedy. `title` names the container in a sentence."""
     probe = probe_of(container, kind)
@@ -46,14 +46,16 @@ def explain(
     if not failure or probe is None:
         return f"{subject} has not succeeded yet", ""
     if "WRONG_VERSION_NUMBER" in failure:
-        return f"{subject} uses HTTPS, but the server speaks HTTP", how_to_fix(place, "the probe's scheme")
+        return f"{subject} uses HTTPS, but the server speaks HTTP", how_to_fix(workload, "the probe's scheme")
     cause = f"{subject} fails: {failure.splitlines()[0]}"
     if "statuscode: 404" in failure:
-        return cause, how_to_fix(place, "the probe's path to one that the application serves")
+        return cause, how_to_fix(workload, "the probe's path to one that the application serves")
     if "timed out" in failure or "deadline exceeded" in failure:
-        return cause, how_to_fix(place, f"the probe's timeoutSeconds if it needs more than {probe.timeout_seconds} s")
+        return cause, how_to_fix(
+            workload, f"the probe's timeoutSeconds if it needs more than {probe.timeout_seconds} s"
+        )
     if "connection refused" not in failure:
-        return cause, "check the container's logs, or " + how_to_fix(place, "the probe")
+        return cause, "check the container's logs, or " + how_to_fix(workload, "the probe")
     declared, port = [port.container_port for port in container.ports], _port(probe)
     sockets = _tcp_sockets(view, pod, container, probe)
     number = _port_number(container, probe)
@@ -65,17 +67,17 @@ def explain(
         # Otherwise the open ports may be a sidecar's, while the application is still starting.
         if open_ports and len(pod.spec.containers) == 1 and not pod.spec.init_containers:
             choices = " or ".join(map(str, sorted(open_ports)[: listeners.MAX_PORTS]))
-            remedy = how_to_fix(place, f"the probe's port to {choices}")
+            remedy = how_to_fix(workload, f"the probe's port to {choices}")
             return cause, f"{remedy}, or allow more time if port {number} opens later" if number in declared else remedy
         if kind == "readiness":
-            return cause, "check the container's logs, or " + how_to_fix(place, "the probe's port")
+            return cause, "check the container's logs, or " + how_to_fix(workload, "the probe's port")
     if declared and isinstance(port, int) and port not in declared:
         ports = listed(map(str, declared))
-        return cause, how_to_fix(place, f"the probe's port to one that the container declares: {ports}")
+        return cause, how_to_fix(workload, f"the probe's port to one that the container declares: {ports}")
     if kind == "readiness":
-        return cause, how_to_fix(place, f"the probe's port if the application does not listen on {port}")
+        return cause, how_to_fix(workload, f"the probe's port if the application does not listen on {port}")
     fields = "the probe's port, or allow more time with a startupProbe's failureThreshold"
-    return f"{cause}, and it allows {_allowed_s(probe)} s for the start", how_to_fix(place, fields)
+    return f"{cause}, and it allows {_allowed_s(probe)} s for the start", how_to_fix(workload, fields)
 
 
 def _tcp_sockets(view: View, pod: Pod, container: Container, probe: Probe) -> Sockets:
@@ -103,7 +105,7 @@ def _allowed_s(probe: Probe) -> int:
 
 
 def _action(probe: Probe) -> str:
-    """What a probe asks: "GET /healthz on port 80"."""
+    """Describe a probe's action: "GET /healthz on port 80"."""
     if probe.http_get is not None:
         return f"GET {probe.http_get.path} on port {probe.http_get.port}"
     if probe.tcp_socket is not None:
@@ -114,6 +116,6 @@ def _action(probe: Probe) -> str:
 
 
 def _port(probe: Probe) -> int | str | None:
-    """The port that a probe asks; None: it runs a command."""
+    """Return a probe's port, or None for an exec probe."""
     handler = probe.http_get or probe.tcp_socket or probe.grpc
     return handler.port if handler is not None else None

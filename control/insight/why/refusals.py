@@ -1,7 +1,7 @@
 """Explains why a request was rejected: the RBAC rule, quota, policy or webhook behind the error, and what to do.
 
-The API's messages are Kubernetes', and say which rule refused. What they leave out is looked up here: which role would allow it,
-what fills a quota, whether a webhook's server runs.
+The API's messages match Kubernetes' and name the rule that rejected the request. This module adds context, such as
+the role that would allow the request, or why a webhook's server is unreachable.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from steersman import quantity
 
 Document = dict[str, Any]
 Reason = tuple[str, str]  # cause, remedy
-Read = Callable[[View, str, "re.Match[str]"], Reason]
+Explainer = Callable[[View, str, "re.Match[str]"], Reason]
 WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
 _NO_ACCOUNT: Final = re.compile(r"error looking up service account (?P<account>[^:\s]+)")
 _QUOTA_NAME: Final = re.compile(r"(?:exceeded|failed) quota: (?P<quota>[^,:]+)")
@@ -28,10 +28,10 @@ _WEBHOOK_NAME: Final = re.compile(r'(?:admission|failed calling) webhook "(?P<ho
 
 
 def reason(view: View, namespace: str, message: str) -> Reason:
-    """The reason for a refusal, in two clauses; the message itself where nothing more is known."""
-    for pattern, read in _READERS:
-        if found := pattern.search(message):
-            return read(view, namespace, found)
+    """Return the cause and the remedy for an API error message. An unknown message is only quoted."""
+    for pattern, explain in _EXPLAINERS:
+        if match := pattern.search(message):
+            return explain(view, namespace, match)
     return f"the API server returned: {message}", ""
 
 
@@ -47,8 +47,12 @@ def of_controller(view: View, namespace: str, message: str, state: str) -> Expla
 def _fixed(view: View, namespace: str, message: str) -> str:
     """A clause that says why an earlier refusal no longer applies. Empty if it may still apply."""
     if match := _NO_ACCOUNT.search(message):
-        home, _, name = match["account"].partition("/")
-        return f"service account {name} exists now" if view.get("ServiceAccount", home, name) is not None else ""
+        account_namespace, _, name = match["account"].partition("/")
+        return (
+            f"service account {name} exists now"
+            if view.get("ServiceAccount", account_namespace, name) is not None
+            else ""
+        )
     if match := _QUOTA_NAME.search(message):
         if view.is_missing("ResourceQuota", namespace, match["quota"]):
             return f"ResourceQuota {match['quota']} was deleted"
@@ -74,48 +78,51 @@ def _fits(quota: Document, requested: str) -> bool:
     return True
 
 
-def _quota(_view: View, namespace: str, found: re.Match[str]) -> Reason:
+def _quota_exceeded(_view: View, namespace: str, match: re.Match[str]) -> Reason:
     return (
-        f"ResourceQuota {found['quota']} in namespace {namespace} is exceeded: requested {found['asked']}, used "
-        f"{found['used']}, limit {found['most']}"
-    ), f"delete objects, request less, or raise the quota: steer edit quota/{found['quota']}"
+        f"ResourceQuota {match['quota']} in namespace {namespace} is exceeded: requested {match['asked']}, used "
+        f"{match['used']}, limit {match['most']}"
+    ), f"delete objects, request less, or raise the quota: steer edit quota/{match['quota']}"
 
 
-def _unspecified(_view: View, namespace: str, found: re.Match[str]) -> Reason:
+def _quota_needs_resources(_view: View, namespace: str, match: re.Match[str]) -> Reason:
     return (
-        f"ResourceQuota {found['quota']} in namespace {namespace} requires {found['what']}"
+        f"ResourceQuota {match['quota']} in namespace {namespace} requires {match['what']}"
     ), "set these in the resources of every container, or add a LimitRange with defaults to the namespace"
 
 
-def _account(view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    namespace, _, name = found["account"].partition("/")
-    there = [one["metadata"]["name"] for one in view.list("ServiceAccount", namespace)]
-    return f"service account {name} does not exist in namespace {namespace} (existing accounts: {listed(there)})", (
-        f"create it: steer create serviceaccount {name} -n {namespace}"
+def _missing_account(view: View, _namespace: str, match: re.Match[str]) -> Reason:
+    namespace, _, name = match["account"].partition("/")
+    existing_names = [account["metadata"]["name"] for account in view.list("ServiceAccount", namespace)]
+    return (
+        f"service account {name} does not exist in namespace {namespace} (existing accounts: {listed(existing_names)})",
+        (f"create it: steer create serviceaccount {name} -n {namespace}"),
     )
 
 
-def _denied(_view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    why = found["why"].lstrip(": ") or "no reason was given"
+def _webhook_denied(_view: View, _namespace: str, match: re.Match[str]) -> Reason:
+    detail = match["why"].lstrip(": ") or "no reason was given"
     return (
-        f"the webhook {found['hook']} denies it: {why}",
+        f"the webhook {match['hook']} denies it: {detail}",
         "change the object as the message says, or contact the webhook's owner",
     )
 
 
-def _failed(view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    """A webhook that does not answer: where it is, and why its Service does not."""
-    name = found["hook"]
+def _webhook_failed(view: View, _namespace: str, match: re.Match[str]) -> Reason:
+    """Explain a failed webhook call, including any problem with the webhook's Service."""
+    name = match["hook"]
     cause = f"the call to the webhook {name} fails"
     for document, hook in _hooks(view):
         if hook.get("name") != name:
             continue
         service = (hook.get("clientConfig") or {}).get("service") or {}
-        trouble = services.of(view, service.get("namespace", ""), service.get("name", "")) if service else None
-        because = f" because {trouble.cause}" if trouble is not None and trouble.cause else f": {found['why']}"
-        what = f"{document['kind'].lower()}/{document['metadata']['name']}"
-        return f"{cause}{because}", f"restore the webhook's server, or delete {what} if it is no longer needed"
-    return f"{cause}: {found['why']}", "restore the webhook's server"
+        problem = (
+            services.backend_problem(view, service.get("namespace", ""), service.get("name", "")) if service else None
+        )
+        because = f" because {problem.cause}" if problem is not None and problem.cause else f": {match['why']}"
+        configuration = f"{document['kind'].lower()}/{document['metadata']['name']}"
+        return f"{cause}{because}", f"restore the webhook's server, or delete {configuration} if it is no longer needed"
+    return f"{cause}: {match['why']}", "restore the webhook's server"
 
 
 def _hooks(view: View) -> Iterator[tuple[Document, Document]]:
@@ -124,16 +131,16 @@ def _hooks(view: View) -> Iterator[tuple[Document, Document]]:
             yield from ((document, hook) for hook in document.get("webhooks") or ())
 
 
-def _policy(_view: View, _namespace: str, found: re.Match[str]) -> Reason:
+def _policy_denied(_view: View, _namespace: str, match: re.Match[str]) -> Reason:
     return (
-        f"{found['kind']} {found['policy']} denies it: {found['why']}",
+        f"{match['kind']} {match['policy']} denies it: {match['why']}",
         "change the object so that it complies with the policy",
     )
 
 
-def _security(_view: View, namespace: str, found: re.Match[str]) -> Reason:
+def _pod_security(_view: View, namespace: str, match: re.Match[str]) -> Reason:
     return (
-        (f"namespace {namespace} enforces the Pod Security level {found['level']}: {found['why']}"),
+        (f"namespace {namespace} enforces the Pod Security level {match['level']}: {match['why']}"),
         "change the pod's securityContext as the message says, or the namespace's label pod-security.kubernetes.io/enforce",
     )
 
@@ -155,30 +162,30 @@ def _above_default_limit(view: View, namespace: str, match: re.Match[str]) -> Re
     return f"the object is invalid: {match[0]}", "raise the limit, or lower the request"
 
 
-def _invalid(_view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    return f"the object is invalid: {found['why']}", "fix these fields (`steer explain` describes them)"
+def _invalid(_view: View, _namespace: str, match: re.Match[str]) -> Reason:
+    return f"the object is invalid: {match['why']}", "fix these fields (`steer explain` describes them)"
 
 
-def _limit(_view: View, namespace: str, found: re.Match[str]) -> Reason:
-    return f"a LimitRange in namespace {namespace} forbids it: {found['why']}", "set resources within these limits"
+def _limit_range(_view: View, namespace: str, match: re.Match[str]) -> Reason:
+    return f"a LimitRange in namespace {namespace} forbids it: {match['why']}", "set resources within these limits"
 
 
-_READERS: Final[tuple[tuple[re.Pattern[str], Read], ...]] = (
+_EXPLAINERS: Final[tuple[tuple[re.Pattern[str], Explainer], ...]] = (
     (permissions.DENIAL, lambda view, _namespace, denial: permissions.reason(view, denial)),
-    (_QUOTA_EXCEEDED, _quota),
-    (re.compile(r"failed quota: (?P<quota>[^:]+): must specify (?P<what>.+)"), _unspecified),
-    (_NO_ACCOUNT, _account),
-    (re.compile(r'admission webhook "(?P<hook>[^"]+)" denied the request(?P<why>.*)', re.DOTALL), _denied),
-    (re.compile(r'failed calling webhook "(?P<hook>[^"]+)": (?P<why>.*)', re.DOTALL), _failed),
+    (_QUOTA_EXCEEDED, _quota_exceeded),
+    (re.compile(r"failed quota: (?P<quota>[^:]+): must specify (?P<what>.+)"), _quota_needs_resources),
+    (_NO_ACCOUNT, _missing_account),
+    (re.compile(r'admission webhook "(?P<hook>[^"]+)" denied the request(?P<why>.*)', re.DOTALL), _webhook_denied),
+    (re.compile(r'failed calling webhook "(?P<hook>[^"]+)": (?P<why>.*)', re.DOTALL), _webhook_failed),
     (
         re.compile(
             r"(?P<kind>ValidatingAdmissionPolicy|MutatingAdmissionPolicy) '(?P<policy>[^']+)' with binding '[^']+' "
             r"denied request: (?P<why>.*)",
             re.DOTALL,
         ),
-        _policy,
+        _policy_denied,
     ),
-    (re.compile(r'violates PodSecurity "(?P<level>[^"]+)": (?P<why>.*)', re.DOTALL), _security),
+    (re.compile(r'violates PodSecurity "(?P<level>[^"]+)": (?P<why>.*)', re.DOTALL), _pod_security),
     (
         re.compile(
             r'\S+requests: Invalid value: "(?P<request>[^"]+)": must be less than or equal to (?P<resource>\S+) limit of '
@@ -188,5 +195,5 @@ _READERS: Final[tuple[tuple[re.Pattern[str], Read], ...]] = (
     ),
     (re.compile(r" is invalid: (?P<why>.*)", re.DOTALL), _invalid),
     (re.compile(r"strict decoding error: (?P<why>.*)", re.DOTALL), _invalid),
-    (re.compile(r"(?P<why>(?:maximum|minimum) \S+ usage per .*|\S+ max limit to request ratio per .*)"), _limit),
+    (re.compile(r"(?P<why>(?:maximum|minimum) \S+ usage per .*|\S+ max limit to request ratio per .*)"), _limit_range),
 )

@@ -14,7 +14,7 @@ STEP = "name resolution"
 
 
 def of_service(view: View, service: Service, client: Pod) -> Explanation:
-    """A fine explanation has a finding that says what was checked."""
+    """Check that a pod resolves a Service's name. A FINE result has a finding that says what was checked."""
     reply = view.nodes.resolve(client, service)
     if isinstance(reply, Unchecked):
         return _unchecked(reply)
@@ -46,7 +46,7 @@ def _is_right(service: Service, reply: Resolution) -> bool:
 
 def _failure(view: View, client: Pod, reply: Resolution) -> tuple[str, str]:
     """The cause and the remedy."""
-    node, place = client.spec.node_name, pods.place_of(view, client)
+    node, workload = client.spec.node_name, pods.workload_of(view, client)
     use_full_name = f"use the name {reply.full_name}"
     match reply.lookup:
         case Lookup.HOSTS_FILE:
@@ -69,10 +69,10 @@ def _failure(view: View, client: Pod, reply: Resolution) -> tuple[str, str]:
     policy = client.spec.dns_policy
     if client.spec.host_network and policy != "ClusterFirstWithHostNet":
         cause = f"that pod has hostNetwork without dnsPolicy ClusterFirstWithHostNet, so it {effect}"
-        return cause, f"set dnsPolicy: ClusterFirstWithHostNet in {place}{alternative}"
+        return cause, f"set dnsPolicy: ClusterFirstWithHostNet in {workload}{alternative}"
     if policy in ("Default", "None"):
         return (
             f"that pod has dnsPolicy {policy}, so it {effect}",
-            f"set dnsPolicy: ClusterFirst in {place}{alternative}",
+            f"set dnsPolicy: ClusterFirst in {workload}{alternative}",
         )
     return f"that pod's /etc/resolv.conf was changed, and {effect}", f"restore the file{alternative}"

@@ -25,7 +25,7 @@ MAX_SERVICES: Final = 3  # that are checked for one pod or workload
 
 
 def examine(view: View, service: Service, only_port: str = "") -> Iterator[Explanation]:
-    """Why a Service answers, or not. `only_port` is the number or name of the one port that matters."""
+    """Explain whether a Service is reachable. `only_port` limits the check to one port, by number or name."""
     spec = service.spec
     if spec.type == "ExternalName":
         yield Explanation(grade=Grade.FINE, state=f"is a DNS alias for {spec.external_name}, which was not checked")
@@ -67,7 +67,7 @@ def _of_port(
     """The verdict on a port. A fault in a pod has its origin at the pod's workload."""
     verdict = listeners.of_port(view, service, port, ready, connect=connect)
     faulty = next((pod for pod in ready if label("pod", pod.name) == verdict.origin), None)
-    return verdict if faulty is None else dataclasses.replace(verdict, origin=pods.place_of(view, faulty))
+    return verdict if faulty is None else dataclasses.replace(verdict, origin=pods.workload_of(view, faulty))
 
 
 def endpoints(view: View, service: Service) -> list[Pod]:
@@ -82,10 +82,10 @@ def without_endpoints(view: View, service: Service) -> Explanation:
     if not running:
         return _no_matching_pods(view, service)
     reason = f"none of its {several(len(running), 'pod')} is ready"
-    trouble = pods.in_trouble(view, running)
-    if trouble is None:
+    problem = pods.worst_of_unready(view, running)
+    if problem is None:
         return Explanation(grade=Grade.WAITING, state=UNREACHABLE, cause=reason)
-    return trouble.behind(UNREACHABLE, Finding(text=reason))
+    return problem.behind(UNREACHABLE, Finding(text=reason))
 
 
 def _running_pods(view: View, service: Service) -> list[Pod]:
@@ -153,11 +153,11 @@ def _load_balancer(view: View, service: Service) -> Iterator[Explanation]:
 
 
 def _without_selector(view: View, service: Service) -> Explanation:
-    """A Service without a selector: somebody writes its endpoints."""
+    """Explain a Service whose endpoints are managed manually."""
     if (service.namespace, service.name) == ("kube-system", "kube-dns"):
         return Explanation(grade=Grade.FINE, state="needs no endpoints, because each node answers DNS queries itself")
     slices = view.list(EndpointSlice, service.namespace, from_labels({"kubernetes.io/service-name": service.name}))
-    count = sum(len(one.endpoints) for one in slices)
+    count = sum(len(endpoint_slice.endpoints) for endpoint_slice in slices)
     if count:
         return Explanation(
             grade=Grade.FINE,
@@ -172,10 +172,10 @@ def _without_selector(view: View, service: Service) -> Explanation:
 
 
 def _no_matching_pods(view: View, service: Service) -> Explanation:
-    """No pod has the labels: which pods nearly do, what would make such pods, and which have them elsewhere."""
-    wanted = service.spec.selector
-    text = _labels_text(wanted)
-    selector = from_labels(wanted)
+    """Explain a selector that matches no pod: a workload without pods, a typo, or pods in another namespace."""
+    match_labels = service.spec.selector
+    text = _labels_text(match_labels)
+    selector = from_labels(match_labels)
     cause = f"no pod in namespace {service.namespace} matches the selector {text}"
     for kind in WORKLOAD_KINDS:
         for workload in view.list(kind, service.namespace):
@@ -183,31 +183,31 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
             if selector.matches(template):
                 name = workload["metadata"]["name"]
                 command = f"steer why {label(kind, name)} -n {service.namespace}"
-                wants = workload["spec"].get("replicas", 1)
-                why = (
+                replicas = workload["spec"].get("replicas", 1)
+                workload_cause = (
                     f"{kind} {name}, which creates the pods with the labels {text}, "
-                    f"{'is scaled to 0' if wants == 0 else 'has no running pods'}"
+                    f"{'is scaled to 0' if replicas == 0 else 'has no running pods'}"
                 )
                 remedy = (
                     f"scale it up: steer scale {label(kind, name)} --replicas 1 -n {service.namespace}"
-                    if wants == 0
+                    if replicas == 0
                     else f"find out why: {command}"
                 )
-                return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=why, remedy=remedy)
-    candidates = _candidates(view.list(Pod, service.namespace), wanted)
+                return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=workload_cause, remedy=remedy)
+    candidates = _candidates(view.list(Pod, service.namespace), match_labels)
     similar = [
         (labels, pod)
         for labels, pod in candidates.items()
-        if all(spelling.is_similar(value, pod.metadata.labels.get(key, "")) for key, value in wanted.items())
-        and wanted.keys() <= pod.metadata.labels.keys()
+        if all(spelling.is_similar(value, pod.metadata.labels.get(key, "")) for key, value in match_labels.items())
+        and match_labels.keys() <= pod.metadata.labels.keys()
     ]
     if len(similar) == 1:
-        ((proper, near),) = similar
-        command = f"steer set selector service {service.name} {proper} -n {service.namespace}"
+        ((pod_labels, similar_pod),) = similar
+        command = f"steer set selector service {service.name} {pod_labels} -n {service.namespace}"
         return Explanation(
             grade=Grade.WRONG,
             state=UNREACHABLE,
-            cause=f"{cause} (pod {near.name} has {proper})",
+            cause=f"{cause} (pod {similar_pod.name} has {pod_labels})",
             remedy=f"fix the selector ({command}), or the pods' labels",
         )
     elsewhere = sorted({pod.namespace for pod in view.list(Pod, "", selector)})
@@ -218,7 +218,9 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
             cause=f"{cause} (matching pods are in namespace {listed(elsewhere)})",
             remedy="create the Service in the namespace of its pods: it cannot select pods in other namespaces",
         )
-    there = Finding(text=f"pods in the namespace: {listed(pod.name for pod in view.list(Pod, service.namespace))}")
+    existing_pods = Finding(
+        text=f"pods in the namespace: {listed(pod.name for pod in view.list(Pod, service.namespace))}"
+    )
     if candidates:
         cause += f" (the pods there have {listed(dict(similar) or candidates, MAX_CANDIDATES)})"
     return Explanation(
@@ -226,15 +228,15 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
         state=UNREACHABLE,
         cause=cause,
         remedy="create the pods, or fix the selector",
-        findings=(there,),
+        findings=(existing_pods,),
     )
 
 
-def _candidates(members: Sequence[Pod], wanted: dict[str, str]) -> dict[str, Pod]:
+def _candidates(members: Sequence[Pod], match_labels: dict[str, str]) -> dict[str, Pod]:
     """The values that pods have for a selector's keys, each with one such pod. The closest matches come first."""
     candidates: dict[str, Pod] = {}
-    for pod in sorted(members, key=lambda pod: -len(pod.metadata.labels.items() & wanted.items())):
-        labels = {key: pod.metadata.labels[key] for key in wanted if key in pod.metadata.labels}
+    for pod in sorted(members, key=lambda pod: -len(pod.metadata.labels.items() & match_labels.items())):
+        labels = {key: pod.metadata.labels[key] for key in match_labels if key in pod.metadata.labels}
         if labels and not pod.finished:
             candidates.setdefault(_labels_text(labels), pod)
     return candidates
@@ -244,26 +246,26 @@ def _labels_text(labels: dict[str, str]) -> str:
     return ",".join(f"{key}={value}" for key, value in labels.items())
 
 
-def of(view: View, namespace: str, name: str, port: str = "") -> Explanation | None:
-    """The trouble of a Service that something else leads to; None: it answers."""
+def backend_problem(view: View, namespace: str, name: str, port: str = "") -> Explanation | None:
+    """Return the first problem of a Service that is used as a backend, or None if none is known."""
     service = view.get(Service, namespace, name)
     if service is None:
         if not view.is_missing(Service, namespace, name):
             return None
-        there = [one.name for one in view.list(Service, namespace)]
+        existing_names = [other.name for other in view.list(Service, namespace)]
         return Explanation(
             grade=Grade.WRONG,
             state=UNREACHABLE,
-            cause=f"Service {name} does not exist in namespace {namespace} (existing Services: {listed(there)})",
+            cause=f"Service {name} does not exist in namespace {namespace} (existing Services: {listed(existing_names)})",
             remedy="create it, or fix the name",
         )
-    known = {str(one.port) for one in service.spec.ports} | {one.name for one in service.spec.ports}
+    known = {str(entry.port) for entry in service.spec.ports} | {entry.name for entry in service.spec.ports}
     if port and port not in known and service.spec.type != "ExternalName":
         return Explanation(
             grade=Grade.WRONG,
             state=UNREACHABLE,
-            cause=f"Service {name} has no port {port} (it has {listed(str(one.port) for one in service.spec.ports)})",
+            cause=f"Service {name} has no port {port} (it has {listed(str(entry.port) for entry in service.spec.ports)})",
             remedy="fix the port",
         )
-    internal = replace(service, spec=replace(service.spec, type="ClusterIP"))  # its load balancer is not on the way
+    internal = replace(service, spec=replace(service.spec, type="ClusterIP"))  # this traffic bypasses the load balancer
     return next((explanation for explanation in examine(view, internal, port) if explanation.grade < Grade.PAST), None)

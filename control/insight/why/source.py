@@ -1,7 +1,7 @@
 """The data source for answers: the state at one revision, limited to what the caller may read.
 
-`StateSource` reads a member's own state. It belongs to the event loop; a `View` in another thread reads through `LoopSource`,
-whose every read is a short turn of that loop. So a question about thousands of objects does not hold up other work.
+`StateSource` reads a member's local state, and must run on the event loop. A `View` in another thread uses `LoopSource`,
+which runs each read as a short callback on that loop. A query over thousands of objects therefore blocks no other work.
 """
 
 from __future__ import annotations
@@ -19,17 +19,18 @@ from control.store.index import IndexName
 from control.store.interface import Cause, CompactedError, FutureRevisionError, KeyValue
 
 R = TypeVar("R")
-PAGE: Final = 500  # objects of one read: a millisecond or two of the event loop
-REVISIONS_PER_SEARCH: Final = 5_000  # revisions looked at in one turn, likewise
-READ_TIMEOUT_S: Final = 10.0  # for one read; a loop that takes longer has ended
+PAGE: Final = 500  # objects per read, which takes the event loop 1 to 2 ms
+REVISIONS_PER_SEARCH: Final = 5_000  # per read, to block the event loop as briefly
+READ_TIMEOUT_S: Final = 10.0  # after this long, the event loop is assumed to have stopped
 
 IsAllowed = Callable[[str, Resource, str, str], bool]  # verb, resource, namespace, name
-FirstVisible = Callable[[str, Resource, str, str], int]  # likewise; the oldest revision that the caller may see
+# same arguments; returns the oldest revision that the caller may see
+FirstVisible = Callable[[str, Resource, str, str], int]
 RevisionFilter = Callable[[int, Cause], bool]  # a revision, and its cause
 
 
 class Written(NamedTuple):
-    """What a revision was."""
+    """A revision, with its cause, its time and the keys that it changed."""
 
     revision: int
     cause: Cause
@@ -38,60 +39,60 @@ class Written(NamedTuple):
 
 
 class Index(Protocol):
-    """A query of a store's index: the keys of a resource for which something holds."""
+    """Looks up a resource's keys by an indexed value."""
 
     def lookup(self, resource: str, index: Any, value: str) -> Sequence[str]: ...
 
 
 class Source(Protocol):
-    """Reads raise PermissionError for what the caller may not see."""
+    """The state at one revision. A read raises PermissionError if the caller is not allowed to make it."""
 
     revision: int
 
     def one(self, resource: Resource, namespace: str, name: str) -> KeyValue | None:
-        """An object, or None when it is not there."""
+        """Return an object, or None if it does not exist."""
         ...
 
     def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
-        """The keys of the objects that an index names; None: unknown."""
+        """Return the keys that an index has for a value, or None if no index is available."""
         ...
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
-        """The next objects in key order; the last page has fewer than PAGE."""
+        """Return the next objects in key order. The last page has fewer than PAGE objects."""
         ...
 
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
-        """The writes of an object up to this revision, newest first, as far as they are remembered."""
+        """Return an object's retained writes up to this revision, newest first."""
         ...
 
     def written(self, revision: int) -> Written | None:
-        """What a revision was; None: it is forgotten."""
+        """Describe a revision, or return None if it is not in the history."""
         ...
 
-    def search(self, after: int, wanted: RevisionFilter) -> tuple[int, Sequence[int]]:
-        """Which of the revisions after one are wanted, and where to go on (0: nowhere)."""
+    def search(self, after: int, predicate: RevisionFilter) -> tuple[int, Sequence[int]]:
+        """Search one batch of revisions. Return the next value for `after` (0 at the end), and the matches."""
         ...
 
     def at(self, revision: int) -> Source:
-        """The same at another revision."""
+        """Return this source at another revision."""
         ...
 
 
 class StateSource:
-    """A member's state."""
+    """Reads a member's local state."""
 
     def __init__(
         self,
         history: History,
         index: Index | None,
-        may: IsAllowed,
+        is_allowed: IsAllowed,
         revision: int,
         newest: Callable[[], int],
         first_visible: FirstVisible = lambda *_: 0,
     ) -> None:
         self._history = history
         self._index = index
-        self._may = may
+        self._is_allowed = is_allowed
         self._newest = newest
         self._first_visible = first_visible
         self.revision = revision
@@ -132,20 +133,22 @@ class StateSource:
         except (CompactedError, FutureRevisionError, KeyError):
             return None
 
-    def search(self, after: int, wanted: RevisionFilter) -> tuple[int, Sequence[int]]:
-        following, found = self._history.search(after, REVISIONS_PER_SEARCH, wanted)
-        return (following if following < self.revision else 0), [one for one in found if one <= self.revision]
+    def search(self, after: int, predicate: RevisionFilter) -> tuple[int, Sequence[int]]:
+        next_after, matches = self._history.search(after, REVISIONS_PER_SEARCH, predicate)
+        return (next_after if next_after < self.revision else 0), [
+            revision for revision in matches if revision <= self.revision
+        ]
 
     def at(self, revision: int) -> StateSource:
-        return StateSource(self._history, self._index, self._may, revision, self._newest, self._first_visible)
+        return StateSource(self._history, self._index, self._is_allowed, revision, self._newest, self._first_visible)
 
     def _require(self, verb: str, resource: Resource, namespace: str, name: str = "") -> None:
-        if not self._may(verb, resource, namespace, name):
+        if not self._is_allowed(verb, resource, namespace, name):
             raise PermissionError(resource.qualified)
 
 
 class LoopSource:
-    """Another source, read from outside its event loop."""
+    """Wraps a source so that another thread can read it."""
 
     def __init__(self, source: Source, loop: asyncio.AbstractEventLoop) -> None:
         self._source = source
@@ -153,27 +156,27 @@ class LoopSource:
         self.revision = source.revision
 
     def one(self, resource: Resource, namespace: str, name: str) -> KeyValue | None:
-        return self._turn(self._source.one, resource, namespace, name)
+        return self._call_in_loop(self._source.one, resource, namespace, name)
 
     def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
-        return self._turn(self._source.keys, resource, namespace, index, value)
+        return self._call_in_loop(self._source.keys, resource, namespace, index, value)
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
-        return self._turn(self._source.page, resource, namespace, after)
+        return self._call_in_loop(self._source.page, resource, namespace, after)
 
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
-        return self._turn(self._source.writes, resource, namespace, name)
+        return self._call_in_loop(self._source.writes, resource, namespace, name)
 
     def written(self, revision: int) -> Written | None:
-        return self._turn(self._source.written, revision)
+        return self._call_in_loop(self._source.written, revision)
 
-    def search(self, after: int, wanted: RevisionFilter) -> tuple[int, Sequence[int]]:
-        return self._turn(self._source.search, after, wanted)
+    def search(self, after: int, predicate: RevisionFilter) -> tuple[int, Sequence[int]]:
+        return self._call_in_loop(self._source.search, after, predicate)
 
     def at(self, revision: int) -> LoopSource:
         return LoopSource(self._source.at(revision), self._loop)
 
-    def _turn(self, read: Callable[..., R], *arguments: Any) -> R:
+    def _call_in_loop(self, read: Callable[..., R], *arguments: Any) -> R:
         return in_loop(self._loop, lambda: read(*arguments))
 
 
@@ -181,13 +184,13 @@ def in_loop(loop: asyncio.AbstractEventLoop, read: Callable[[], R]) -> R:
     """Call a function in an event loop, and wait for its result."""
     if asyncio._get_running_loop() is loop:  # noqa: SLF001 - a simulated loop runs the work of threads itself
         return read()
-    answer: Future[R] = Future()
+    result: Future[R] = Future()
 
-    def turn() -> None:
+    def run() -> None:
         try:
-            answer.set_result(read())
+            result.set_result(read())
         except Exception as error:
-            answer.set_exception(error)
+            result.set_exception(error)
 
-    loop.call_soon_threadsafe(turn)
-    return answer.result(READ_TIMEOUT_S)
+    loop.call_soon_threadsafe(run)
+    return result.result(READ_TIMEOUT_S)

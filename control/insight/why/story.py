@@ -1,8 +1,7 @@
 """Reconstructs who caused a write: the chain of writes that led to it, back to the first.
 
-Each write in the log names the revision that its author had observed. Writes that only reported something (a status) are
-passed over, so that what remains reads as a story: the agent removed a pod, because its ReplicaSet was scaled down, because
-alice changed the Deployment.
+Each write in the log records the revision that its author had observed. Status updates are skipped, so the chain reads
+as a story: the agent removed a pod, because its ReplicaSet was scaled down, because alice changed the Deployment.
 """
 
 from __future__ import annotations
@@ -20,10 +19,10 @@ from steersman.answers import Finding
 from steersman.changes import ABSENT, Change, changes
 from steersman.clock import rfc3339
 
-MAX_CHAIN_LENGTH: Final = 24  # followed; a story of this many steps goes round in circles
+MAX_CHAIN_LENGTH: Final = 24  # a longer chain is probably a feedback loop
 FIELDS_PER_WRITE: Final = 2  # shown for each write
 MAX_VALUE_LENGTH: Final = 40  # characters of a value
-# What controllers note on objects: no news to people.
+# Fields that controllers maintain. Changes to them are not shown.
 BOOKKEEPING_PATHS: Final = (
     "status",
     "metadata.annotations[deployment.kubernetes.io/",
@@ -32,9 +31,9 @@ BOOKKEEPING_PATHS: Final = (
 
 
 def writer(actor: str) -> str:
-    """Who wrote, as people say it.
+    """Return a readable name for the actor of a write.
 
-    >>> [writer(one) for one in ("user:alice/steer", "user:system:serviceaccount:a:b", "node:n1", "job-controller")]
+    >>> [writer(actor) for actor in ("user:alice/steer", "user:system:serviceaccount:a:b", "node:n1", "job-controller")]
     ['alice', 'service account a/b', 'the agent of node n1', 'the job controller']
     """
     kind, _, name = actor.partition(":")
@@ -53,61 +52,62 @@ def writer(actor: str) -> str:
 
 
 def is_person(actor: str) -> bool:
-    """Whether a write was begun from outside the control plane."""
+    """Return whether an actor is an API client, and not a node or a part of the control plane."""
     return actor.startswith("user:") and not actor.startswith(("user:system:node:", f"user:{SCHEDULE_USER}"))
 
 
 def fields(before: bytes, after: bytes) -> list[Change]:
-    """What a write changed that is news to people."""
-    found = changes(msgspec.json.decode(before), msgspec.json.decode(after))
-    return [one for one in found if not one.path.startswith(BOOKKEEPING_PATHS)]
+    """Return the changed fields, except for status and bookkeeping annotations."""
+    differences = changes(msgspec.json.decode(before), msgspec.json.decode(after))
+    return [change for change in differences if not change.path.startswith(BOOKKEEPING_PATHS)]
 
 
-def describe_write(resource: Resource, name: str, writes: Sequence[PastWrite], number: int) -> str:
-    """What a write did: "scaled …"; "" if it only reported status. `writes` are the object's, newest first, `number` is
-    its place.
+def describe_write(resource: Resource, name: str, writes: Sequence[PastWrite], index: int) -> str:
+    """Describe `writes[index]`, such as "created Pod web". Return "" for a status update.
+
+    `writes` is the object's history, newest first.
     """
-    write = writes[number]
-    what = f"{resource.kind} {name}"
+    write = writes[index]
+    subject = f"{resource.kind} {name}"
     if write.deleted:
-        return f"removed {what}"
+        return f"removed {subject}"
     if write.kv.create_revision == write.kv.mod_revision:
-        return f"created {what}"
-    if number + 1 >= len(writes):
-        return f"changed {what}"
-    differences = fields(writes[number + 1].kv.value, write.kv.value)
+        return f"created {subject}"
+    if index + 1 >= len(writes):
+        return f"changed {subject}"
+    differences = fields(writes[index + 1].kv.value, write.kv.value)
     if not differences:
         return ""
-    if any(one.path == "metadata.deletionTimestamp" for one in differences):
-        return f"deleted {what}"
-    return f"changed {what}: {summary(differences, secret=resource.kind == 'Secret')}"
+    if any(change.path == "metadata.deletionTimestamp" for change in differences):
+        return f"deleted {subject}"
+    return f"changed {subject}: {summary(differences, secret=resource.kind == 'Secret')}"
 
 
 def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
-    """Changed fields in a few words."""
+    """Summarize changed fields. With `secret`, omit their values."""
     texts = []
-    for one in differences[:FIELDS_PER_WRITE]:
-        values = [_short(one.before), _short(one.after)]
-        shown = "" if secret or not all(values) else f": {values[0]} -> {values[1]}"
-        texts.append(f"{one.path}{shown}")
-    left = len(differences) - FIELDS_PER_WRITE
-    return ", ".join(texts) + (f" and {left} more" if left > 0 else "")
+    for change in differences[:FIELDS_PER_WRITE]:
+        values = [_short(change.before), _short(change.after)]
+        transition = "" if secret or not all(values) else f": {values[0]} -> {values[1]}"
+        texts.append(f"{change.path}{transition}")
+    omitted = len(differences) - FIELDS_PER_WRITE
+    return ", ".join(texts) + (f" and {omitted} more" if omitted > 0 else "")
 
 
 def _short(value: Any) -> str:
-    """A plain value; "" for one that is too long to show."""
+    """Format a scalar value. Return "" for a list, a map or a long value."""
     if value is ABSENT or value is None:
         return "<none>"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
     return text if len(text) <= MAX_VALUE_LENGTH and not isinstance(value, dict | list) else ""
 
 
-def finding(resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite], number: int) -> Finding | None:
-    """A write as a finding, without what led to it; None: it only reported status."""
-    text = describe_write(resource, name, writes, number)
+def finding(resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite], index: int) -> Finding | None:
+    """Convert `writes[index]` to a finding without its causes. Return None for a status update."""
+    text = describe_write(resource, name, writes, index)
     if not text:
         return None
-    write = writes[number]
+    write = writes[index]
     return Finding(
         text=f"{writer(write.cause.actor)} {text}",
         object=f"{resource.singular}/{name}" + (f" in {namespace}" if namespace else ""),
@@ -117,23 +117,23 @@ def finding(resource: Resource, namespace: str, name: str, writes: Sequence[Past
 
 
 def story(view: View, resource: Resource, namespace: str, name: str, revision: int) -> Finding | None:
-    """The write of an object at a revision, with what led to it."""
+    """Describe an object's write at a revision, with its causes as nested findings."""
     writes = view.writes(resource, namespace, name)
-    number = next((at for at, one in enumerate(writes) if one.kv.mod_revision == revision), None)
-    if number is None:
+    index = next((position for position, write in enumerate(writes) if write.kv.mod_revision == revision), None)
+    if index is None:
         return None
-    steps = [finding(resource, namespace, name, writes, number)]
-    if not is_person(writes[number].cause.actor):  # of a person's write, the cause says only what it belongs to
-        steps += behind(view, writes[number].cause.revision)
-    found: Finding | None = None
+    steps = [finding(resource, namespace, name, writes, index)]
+    if not is_person(writes[index].cause.actor):  # a user's write has no cause: the revision only groups related writes
+        steps += _causes(view, writes[index].cause.revision)
+    chain: Finding | None = None
     for step in reversed(steps):
         if step is not None:
-            found = msgspec.structs.replace(step, findings=(found,)) if found is not None else step
-    return found
+            chain = msgspec.structs.replace(step, findings=(chain,)) if chain is not None else step
+    return chain
 
 
-def behind(view: View, revision: int) -> list[Finding]:
-    """The writes that led to one that had observed `revision`, nearest first."""
+def _causes(view: View, revision: int) -> list[Finding]:
+    """Return the write at `revision` and the writes that led to it, newest first."""
     steps: list[Finding] = []
     for _ in range(MAX_CHAIN_LENGTH):
         written = view.written(revision)
@@ -150,29 +150,29 @@ def behind(view: View, revision: int) -> list[Finding]:
 
 def _step(view: View, revision: int, keys: Sequence[str]) -> Finding | None:
     for key in keys:
-        place = view.place_of(key)
-        if place is None or place[0].kind == "Event":
+        location = view.place_of(key)
+        if location is None or location[0].kind == "Event":
             continue
-        writes = view.writes(*place)
-        for number, write in enumerate(writes):
+        writes = view.writes(*location)
+        for index, write in enumerate(writes):
             if write.kv.mod_revision == revision:
-                return finding(*place, writes, number)
+                return finding(*location, writes, index)
     return None
 
 
 def author(view: View, resource: Resource, namespace: str, name: str) -> Finding | None:
-    """The last change of an object that a person made."""
+    """Return the last change that a user made to an object."""
     writes = view.writes(resource, namespace, name)
-    for number, write in enumerate(writes):
+    for index, write in enumerate(writes):
         if is_person(write.cause.actor):
-            found = finding(resource, namespace, name, writes, number)
-            if found is not None:
-                return found
+            change = finding(resource, namespace, name, writes, index)
+            if change is not None:
+                return change
     return None
 
 
-def root(found: Finding) -> Finding:
-    """Where a story began."""
-    while found.findings:
-        found = found.findings[-1]
-    return found
+def root(step: Finding) -> Finding:
+    """Return the root cause in a chain of findings."""
+    while step.findings:
+        step = step.findings[-1]
+    return step

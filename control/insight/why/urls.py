@@ -34,7 +34,7 @@ NO_ROUTE: Final = "is not served"
 
 
 def follow(view: View, url: Url, namespace: str) -> tuple[Document | None, list[Explanation]]:
-    """The object whose rule matches, or should, and the explanations with the first failing step first."""
+    """Return the object whose rule matches or should match a URL, and the explanations, most severe first."""
     request = Request(view, url, None, namespace)
     route = request.route
     owner = _owner(view, route) if route is not None else None
@@ -84,7 +84,7 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
     if route.status or not backends or not all(backend.service or backend.address for backend in backends):
         reasons = [fault for fault in gateways.route_faults(view, owner) if fault.grade is Grade.WRONG]
         state = f"returns {route.status or 500}"
-        yield from (_of(owner, reason, state) for reason in reasons)
+        yield from (_as_url_fault(owner, reason, state) for reason in reasons)
         if not reasons:
             cause = f"the rule of {_title(owner)} has no usable backend"
             yield Explanation(
@@ -95,18 +95,18 @@ def _backend_faults(view: View, request: Request, route: Route, owner: Document)
     state = "fails for some requests" if request.status or len(backends) > 1 else UNREACHABLE
     for backend in backends:
         namespace, _, name = backend.service.partition("/")
-        if trouble := services.of(view, namespace, name, backend.port):
-            named = trouble.cause.startswith(f"Service {name} ")
-            cause = trouble.cause if named else f"Service {name} {trouble.state}: {trouble.cause}"
-            if not (trouble.undecided and request.status):
-                yield replace(trouble, state=trouble.state if trouble.undecided else state, cause=cause)
+        if problem := services.backend_problem(view, namespace, name, backend.port):
+            named = problem.cause.startswith(f"Service {name} ")
+            cause = problem.cause if named else f"Service {name} {problem.state}: {problem.cause}"
+            if not (problem.undecided and request.status):
+                yield replace(problem, state=problem.state if problem.undecided else state, cause=cause)
         elif (responses or not request.status) and (service := view.get(Service, namespace, name)) is not None:
             yield from connections.blocks_proxies(view, service, backend.port)
     yield from responses
 
 
-def _of(owner: Document, reason: Explanation, state: str) -> Explanation:
-    """An object's own fault, as the cause for a URL."""
+def _as_url_fault(owner: Document, reason: Explanation, state: str) -> Explanation:
+    """Restate an object's fault as the reason why a URL fails."""
     return replace(reason, state=state, cause=f"{_title(owner)} {reason.state}: {reason.cause}")
 
 
@@ -125,7 +125,7 @@ def _success(request: Request, route: Route, owner: Document) -> Explanation:
 
 
 def _unrouted(view: View, request: Request, namespace: str) -> tuple[Document | None, list[Explanation]]:
-    """No proxy has a route that the caller may read: why the objects that name the host have none."""
+    """Explain a URL for which no proxy has a route that the caller may read."""
     url = request.url
     scopes = {kind: "" if view.may_list(kind, "") else namespace for kind in (INGRESS, HTTP_ROUTE)}
     documents = [document for kind, scope in scopes.items() for document in view.list(kind, scope)]
@@ -164,7 +164,7 @@ def _object_faults(view: View, document: Document, url: Url) -> Iterator[Explana
             faults.append(
                 Explanation(grade=Grade.WAITING, state="was not checked", cause=cause, remedy=remedy, undecided=True)
             )
-    yield from (fault if fault.undecided else _of(document, fault, NO_ROUTE) for fault in faults)
+    yield from (fault if fault.undecided else _as_url_fault(document, fault, NO_ROUTE) for fault in faults)
 
 
 def _unmatched(view: View, document: Document, url: Url) -> Explanation:
@@ -175,7 +175,7 @@ def _unmatched(view: View, document: Document, url: Url) -> Explanation:
         cause = f"no path of {_title(document)} matches {url.path} (it has {paths})"
         return Explanation(grade=Grade.WRONG, state=NO_ROUTE, cause=cause, remedy=f"add or widen a path: {edit}")
     if refusal := ingresses.refusal(view, document):
-        return _of(document, refusal, NO_ROUTE)
+        return _as_url_fault(document, refusal, NO_ROUTE)
     return Explanation(
         grade=Grade.WAITING,
         state=NO_ROUTE,

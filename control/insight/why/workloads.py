@@ -25,15 +25,15 @@ from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
-FAILED: Final = "FailedCreate"
-REVISION: Final = "controller-revision-hash"  # label of a StatefulSet's pods
+FAILED_CREATE: Final = "FailedCreate"
+REVISION_LABEL: Final = "controller-revision-hash"  # label of a StatefulSet's pods
 NO_NETWORK: Final = "has pods without a working network"
 
 
 def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
-    """Why a workload has the number of pods that it has."""
-    wanted, ready = workload.spec.replicas, workload.status.ready_replicas
-    state = f"has {ready} of {several(wanted, 'pod')} ready"
+    """Explain a workload's number of ready pods, and the state of its rollout."""
+    desired, ready = workload.spec.replicas, workload.status.ready_replicas
+    state = f"has {ready} of {several(desired, 'pod')} ready"
     if isinstance(workload, Deployment) and workload.spec.paused:
         yield Explanation(
             grade=Grade.WRONG,
@@ -41,35 +41,37 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
             cause="it is paused",
             remedy=f"resume it: steer rollout resume {label('deployment', workload.name)}",
         )
-    if not wanted:
+    if not desired:
         yield _scaled_to_zero(view, workload)
         return
     if absent := pods.absent_node(view, workload.spec.template.spec.node_name, label(workload.KIND, workload.name)):
         yield absent.behind(state)
     owners = _pod_owners(view, workload)
-    own = {one.uid for one in owners}
-    found = [
-        pod for pod in _pods(view, workload) if (owner := pod.metadata.controller) is not None and owner.uid in own
+    owner_uids = {pod_owner.uid for pod_owner in owners}
+    workload_pods = [
+        pod
+        for pod in _pods(view, workload)
+        if (owner := pod.metadata.controller) is not None and owner.uid in owner_uids
     ]
-    refused = next(iter(by_severity(filter(None, (refusal(view, maker, state) for maker in owners)))), None)
-    if refused is not None and ready < wanted:
+    refused = next(iter(by_severity(filter(None, (refusal(view, pod_owner, state) for pod_owner in owners)))), None)
+    if refused is not None and ready < desired:
         yield refused
     elif refused is not None and refused.grade is Grade.WRONG:
         yield refused.behind("is stuck in a rollout")
-    elif refused is not None and isinstance(workload, Deployment) and workload.status.updated_replicas < wanted:
+    elif refused is not None and isinstance(workload, Deployment) and workload.status.updated_replicas < desired:
         yield refused.behind("is rolling out")
-    trouble = _newest(view, workload, owners, found, state)
-    if trouble is not None:
-        yield trouble
-    yield from podnetwork.of_pods(view, found, NO_NETWORK)
+    problem = _unready_problem(view, workload, owners, workload_pods, state)
+    if problem is not None:
+        yield problem
+    yield from podnetwork.of_pods(view, workload_pods, NO_NETWORK)
     if isinstance(workload, StatefulSet):
-        yield from _not_rolled_out(workload, found)
-    if hidden_trouble := pods.despite_ready(view, found, state):
-        yield hidden_trouble
-    if ready >= wanted:
-        yield Explanation(grade=Grade.FINE, state=f"has {wanted} of {several(wanted, 'pod')} ready")
-    elif refused is None and trouble is None:
-        count = len([pod for pod in found if not pod.deleting])
+        yield from _not_rolled_out(workload, workload_pods)
+    if ready_pod_problem := pods.worst_of_ready(view, workload_pods, state):
+        yield ready_pod_problem
+    if ready >= desired:
+        yield Explanation(grade=Grade.FINE, state=f"has {desired} of {several(desired, 'pod')} ready")
+    elif refused is None and problem is None:
+        count = len([pod for pod in workload_pods if not pod.deleting])
         yield Explanation(
             grade=Grade.WAITING,
             state=state,
@@ -77,49 +79,51 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
         )
 
 
-def _newest(
-    view: View, workload: Replicated, owners: Sequence[KubeObject], found: Sequence[Pod], state: str
+def _unready_problem(
+    view: View, workload: Replicated, owners: Sequence[KubeObject], workload_pods: Sequence[Pod], state: str
 ) -> Explanation | None:
-    """What keeps pods from being ready, those of the newest template first: these hold a rollout up."""
-    fresh = found
+    """Explain unready pods. Pods of the newest template come first, because they block a rollout."""
+    updated_pods = workload_pods
     if isinstance(workload, Deployment) and owners:
         newest = max(
-            owners, key=lambda one: int(one.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
+            owners, key=lambda owner: int(owner.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
         )
-        fresh = [
-            pod for pod in found if pod.metadata.controller is not None and pod.metadata.controller.uid == newest.uid
+        updated_pods = [
+            pod
+            for pod in workload_pods
+            if pod.metadata.controller is not None and pod.metadata.controller.uid == newest.uid
         ]
-    trouble = pods.in_trouble(view, fresh)
-    if trouble is None and len(fresh) < len(found):
-        trouble = pods.in_trouble(view, found)
-    if trouble is None:
+    problem = pods.worst_of_unready(view, updated_pods)
+    if problem is None and len(updated_pods) < len(workload_pods):
+        problem = pods.worst_of_unready(view, workload_pods)
+    if problem is None:
         return None
     if isinstance(workload, Deployment) and any(
-        not pod.finished and not pod.deleting for pod in found if pod not in fresh
+        not pod.finished and not pod.deleting for pod in workload_pods if pod not in updated_pods
     ):
-        progress = "is stuck in a rollout" if trouble.grade is Grade.WRONG else "is rolling out"
+        progress = "is stuck in a rollout" if problem.grade is Grade.WRONG else "is rolling out"
         state = f"{progress}, with {workload.status.updated_replicas} of {workload.spec.replicas} pods updated,"
     changed = change_of(view, workload, "spec.template")
-    return trouble.behind(state, *([changed] if changed is not None else []))
+    return problem.behind(state, *([changed] if changed is not None else []))
 
 
 def _not_rolled_out(workload: StatefulSet, members: Sequence[Pod]) -> Iterator[Explanation]:
     """Pods that the update strategy keeps at an old template."""
-    strategy, place = workload.spec.update_strategy, label(workload.KIND, workload.name)
+    strategy, target = workload.spec.update_strategy, label(workload.KIND, workload.name)
     newest = workload.status.update_revision
-    old = [pod for pod in members if pod.metadata.labels.get(REVISION, newest) != newest and not pod.deleting]
+    old = [pod for pod in members if pod.metadata.labels.get(REVISION_LABEL, newest) != newest and not pod.deleting]
     partition = strategy.rolling_update.partition if strategy.rolling_update is not None else 0
     first = workload.spec.ordinals.start
-    kept = [pod.name for pod in old if int(pod.name.rpartition("-")[2]) < first + partition]
+    below_partition = [pod.name for pod in old if int(pod.name.rpartition("-")[2]) < first + partition]
     if old and strategy.type == "OnDelete":
         yield _on_delete(old[0].name, len(old))
-    elif kept:
+    elif below_partition:
         patch = '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'
         yield Explanation(
-            grade=Grade.WAITING if len(kept) < len(members) else Grade.WRONG,
-            state=f"keeps pod {listed(kept)} at the old template",
+            grade=Grade.WAITING if len(below_partition) < len(members) else Grade.WRONG,
+            state=f"keeps pod {listed(below_partition)} at the old template",
             cause=f"its updateStrategy has the partition {partition}",
-            remedy=f"to update all pods, run: steer patch {place} -p '{patch}'",
+            remedy=f"to update all pods, run: steer patch {target} -p '{patch}'",
         )
 
 
@@ -133,14 +137,14 @@ def _on_delete(pod: str, count: int) -> Explanation:
 
 
 def change_of(view: View, obj: KubeObject, path: str) -> Finding | None:
-    """The last time that a person changed a part of an object, unless that made it."""
+    """Return the last change that a user made to a field, not counting the object's creation."""
     resource = view.resource(type(obj))
     if resource is None:
         return None
     writes = view.writes(resource, obj.namespace, obj.name)
-    for number, write in enumerate(writes[:-1]):
+    for index, write in enumerate(writes[:-1]):
         if is_person(write.cause.actor):
-            change = finding(resource, obj.namespace, obj.name, writes, number)
+            change = finding(resource, obj.namespace, obj.name, writes, index)
             if change is not None and path in change.text:
                 return change
     return None
@@ -149,9 +153,9 @@ def change_of(view: View, obj: KubeObject, path: str) -> Finding | None:
 def _scaled_to_zero(view: View, workload: Replicated) -> Explanation:
     changed = change_of(view, workload, "spec.replicas")
     scalers = [
-        one.name
-        for one in view.list(HorizontalPodAutoscaler, workload.namespace)
-        if (one.spec.scale_target_ref.kind, one.spec.scale_target_ref.name) == (workload.KIND, workload.name)
+        hpa.name
+        for hpa in view.list(HorizontalPodAutoscaler, workload.namespace)
+        if (hpa.spec.scale_target_ref.kind, hpa.spec.scale_target_ref.name) == (workload.KIND, workload.name)
     ]
     hint = f" (which disables its autoscaler {listed(scalers)})" if scalers else ""
     return Explanation(
@@ -163,34 +167,40 @@ def _scaled_to_zero(view: View, workload: Replicated) -> Explanation:
     )
 
 
-def refusal(view: View, maker: Any, state: str) -> Explanation | None:
-    """Why the API refuses the pods that a workload makes; None: it does not."""
+def refusal(view: View, pod_owner: Any, state: str) -> Explanation | None:
+    """Explain why the API rejects a workload's new pods. Return None if it does not."""
     condition: Condition | None = next(
         (
-            one
-            for one in getattr(maker.status, "conditions", ())
-            if one.type == "ReplicaFailure" and one.status == "True"
+            entry
+            for entry in getattr(pod_owner.status, "conditions", ())
+            if entry.type == "ReplicaFailure" and entry.status == "True"
         ),
         None,
     )
     message = condition.message if condition is not None else ""
     if condition is None:
-        events = [one for one in view.events(maker.uid, maker.namespace) if one.reason == FAILED]
-        made = [one for one in view.events(maker.uid, maker.namespace) if one.reason == "SuccessfulCreate"]
-        if not events or (made and (made[-1].last_timestamp or "") > (events[-1].last_timestamp or "")):
+        failures = [event for event in view.events(pod_owner.uid, pod_owner.namespace) if event.reason == FAILED_CREATE]
+        successes = [
+            event for event in view.events(pod_owner.uid, pod_owner.namespace) if event.reason == "SuccessfulCreate"
+        ]
+        if not failures or (successes and (successes[-1].last_timestamp or "") > (failures[-1].last_timestamp or "")):
             return None
-        message = events[-1].message
-    explanation = refusals.of_controller(view, maker.namespace, message, state)
+        message = failures[-1].message
+    explanation = refusals.of_controller(view, pod_owner.namespace, message, state)
     verb = "can't" if explanation.grade is Grade.WRONG else "could not"
-    return explanation.behind(state, Finding(text=f"{maker.KIND} {maker.name} {verb} create pods: {message}"))
+    return explanation.behind(state, Finding(text=f"{pod_owner.KIND} {pod_owner.name} {verb} create pods: {message}"))
 
 
 def _pod_owners(view: View, workload: Replicated) -> Sequence[Any]:
-    """Whatever makes the workload's pods: itself, or a Deployment's ReplicaSets."""
+    """Return the direct owners of a workload's pods: a Deployment's ReplicaSets, or else the workload itself."""
     if not isinstance(workload, Deployment):
         return (workload,)
     sets = view.list(ReplicaSet, workload.namespace)
-    return [one for one in sets if (owner := one.metadata.controller) is not None and owner.uid == workload.uid]
+    return [
+        replica_set
+        for replica_set in sets
+        if (owner := replica_set.metadata.controller) is not None and owner.uid == workload.uid
+    ]
 
 
 def _pods(view: View, workload: Replicated) -> Sequence[Pod]:
@@ -203,16 +213,16 @@ def _pods(view: View, workload: Replicated) -> Sequence[Pod]:
 
 
 def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]:
-    """Why a DaemonSet has a pod on some nodes only."""
+    """Explain how many nodes run a ready pod of a DaemonSet."""
     status = workload.status
-    wanted, ready = status.desired_number_scheduled, status.number_ready
+    desired, ready = status.desired_number_scheduled, status.number_ready
     nodes = view.list(Node)
-    state = f"has {ready} of {several(wanted, 'pod')} ready"
-    eligible = Finding(text=f"nodes that match its node selector, affinity and tolerations: {wanted} of {len(nodes)}")
+    state = f"has {ready} of {several(desired, 'pod')} ready"
+    eligible = Finding(text=f"nodes that match its node selector, affinity and tolerations: {desired} of {len(nodes)}")
     refused = refusal(view, workload, state)
-    if refused is not None and (refused.grade is Grade.WRONG or ready < wanted):
+    if refused is not None and (refused.grade is Grade.WRONG or ready < desired):
         yield refused
-    if not wanted:
+    if not desired:
         selector = workload.spec.template.spec.node_selector
         labels = ",".join(f"{key}={value}" for key, value in selector.items())
         yield Explanation(
@@ -222,21 +232,25 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
             remedy=f"fix its scheduling constraints (steer edit {label('daemonset', workload.name)}), or label a node",
         )
         return
-    found = view.list(Pod, workload.namespace, from_label_selector(workload.spec.selector))
-    if workload.spec.update_strategy.type == "OnDelete" and found and status.updated_number_scheduled < len(found):
-        oldest = min(found, key=lambda pod: pod.metadata.creation_timestamp)
-        yield _on_delete(oldest.name, len(found) - status.updated_number_scheduled)
-    if hidden_trouble := pods.despite_ready(view, found, state):
-        yield hidden_trouble
-    trouble = pods.in_trouble(view, found)
-    if trouble is not None:
-        yield trouble.behind(state, eligible)
-    elif ready >= wanted:
+    workload_pods = view.list(Pod, workload.namespace, from_label_selector(workload.spec.selector))
+    if (
+        workload.spec.update_strategy.type == "OnDelete"
+        and workload_pods
+        and status.updated_number_scheduled < len(workload_pods)
+    ):
+        oldest = min(workload_pods, key=lambda pod: pod.metadata.creation_timestamp)
+        yield _on_delete(oldest.name, len(workload_pods) - status.updated_number_scheduled)
+    if ready_pod_problem := pods.worst_of_ready(view, workload_pods, state):
+        yield ready_pod_problem
+    problem = pods.worst_of_unready(view, workload_pods)
+    if problem is not None:
+        yield problem.behind(state, eligible)
+    elif ready >= desired:
         yield Explanation(
             grade=Grade.FINE,
-            state=f"has a ready pod on {wanted} of {several(wanted, 'eligible node')}",
+            state=f"has a ready pod on {desired} of {several(desired, 'eligible node')}",
             findings=(eligible,),
         )
     elif refused is None:
         yield Explanation(grade=Grade.WAITING, state=state, findings=(eligible, *warnings(view, workload)))
-    yield from podnetwork.of_pods(view, found, NO_NETWORK)
+    yield from podnetwork.of_pods(view, workload_pods, NO_NETWORK)
