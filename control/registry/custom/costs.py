@@ -11,12 +11,12 @@ from typing import Final
 
 from control.registry.custom.rules import Rules
 from control.registry.custom.schema import StructuralSchema
-from control.registry.custom.sizes import REQUEST_BYTES, least
+from control.registry.custom.sizes import REQUEST_BYTES, min_json_bytes
 from control.registry.fielderrors import ErrorList, at, keyed
 
 RULE_BUDGET: Final = 10_000_000
 SCHEMA_BUDGET: Final = 100_000_000
-MOST_EXPENSIVE: Final = 4  # rules that are named when all of a schema's are too expensive
+MOST_EXPENSIVE: Final = 4  # rules to name when a schema exceeds its total budget
 ADVICE: Final = (
     "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings "
     "are declared)"
@@ -24,17 +24,17 @@ ADVICE: Final = (
 
 
 def check_costs(rules: Rules | None, path: str, errors: ErrorList) -> None:
-    """Report rules that may exceed their budget, and a schema all of whose rules may."""
+    """Report each rule whose estimated cost exceeds its budget, and a schema whose total does."""
     costs = list(_costs(rules, path, 1)) if rules is not None else []
-    for where, cost in costs:
+    for rule_path, cost in costs:
         if cost > RULE_BUDGET:
-            errors.forbidden(where, f"estimated rule cost exceeds budget by factor of {_factor(cost, RULE_BUDGET)}")
+            errors.forbidden(rule_path, f"estimated rule cost exceeds budget by factor of {_factor(cost, RULE_BUDGET)}")
     total = sum(cost for _, cost in costs)
     if total > SCHEMA_BUDGET:
-        for where, cost in sorted(costs, key=lambda one: -one[1])[:MOST_EXPENSIVE]:
+        for rule_path, cost in sorted(costs, key=lambda entry: -entry[1])[:MOST_EXPENSIVE]:
             if cost >= SCHEMA_BUDGET // 100:
                 errors.forbidden(
-                    where,
+                    rule_path,
                     "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema",
                 )
         errors.forbidden(
@@ -50,23 +50,26 @@ def _factor(cost: int, budget: int) -> str:
     return f"{text} {ADVICE}"
 
 
-def _costs(rules: Rules, path: str, times: int | None) -> Iterator[tuple[str, int]]:
-    """The path and cost of each rule here and below. `times`: how often the field may occur; None: no bound."""
+def _costs(rules: Rules, path: str, cardinality: int | None) -> Iterator[tuple[str, int]]:
+    """Yield the path and cost of each rule in this subtree.
+
+    `cardinality` is how often the field can occur in an object, or None if that is unbounded.
+    """
     schema = rules.schema
-    often = REQUEST_BYTES // (least(schema) + 1) if times is None else times
+    max_runs = REQUEST_BYTES // (min_json_bytes(schema) + 1) if cardinality is None else cardinality
     for rule in rules.own:
-        where = at(f"{path}.x-kubernetes-validations", rule.index)
-        yield f"{where}.rule", rule.program.cost * often
+        rule_path = at(f"{path}.x-kubernetes-validations", rule.index)
+        yield f"{rule_path}.rule", rule.program.cost * max_runs
         if rule.message_program is not None:
-            yield f"{where}.messageExpression", rule.message_program.cost
-    for name, below in rules.properties.items():
-        yield from _costs(below, keyed(f"{path}.properties", name), times)
+            yield f"{rule_path}.messageExpression", rule.message_program.cost
+    for name, child in rules.properties.items():
+        yield from _costs(child, keyed(f"{path}.properties", name), cardinality)
     if rules.items is not None:
-        yield from _costs(rules.items, f"{path}.items", _product(times, schema, "maxItems"))
+        yield from _costs(rules.items, f"{path}.items", _product(cardinality, schema, "maxItems"))
     if rules.extra is not None:
-        yield from _costs(rules.extra, f"{path}.additionalProperties", _product(times, schema, "maxProperties"))
+        yield from _costs(rules.extra, f"{path}.additionalProperties", _product(cardinality, schema, "maxProperties"))
 
 
-def _product(times: int | None, schema: StructuralSchema, bound: str) -> int | None:
-    most = schema.raw.get(bound)
-    return None if times is None or most is None else times * max(int(most), 0)
+def _product(cardinality: int | None, schema: StructuralSchema, keyword: str) -> int | None:
+    limit = schema.raw.get(keyword)
+    return None if cardinality is None or limit is None else cardinality * max(int(limit), 0)

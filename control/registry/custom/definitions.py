@@ -1,7 +1,7 @@
 """apiextensions.k8s.io/v1: CustomResourceDefinition as a kind.
 
-A definition is checked as a whole when it is written (names, versions, structural schemas, defaults, CEL rules, columns), so that
-an accepted one always makes its kinds. Which of its names it gets is a matter of all definitions of its group: `naming.py`.
+A definition is fully validated when it is written (names, versions, structural schemas, defaults, CEL rules, columns),
+so building the kinds of an accepted definition cannot fail. `naming.py` resolves name conflicts within a group.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ CONVERSION_REVIEWS: Final = ("v1", "v1beta1")  # supported versions of Conversio
 APPROVED: Final = "api-approved.kubernetes.io"
 
 
-def condition(document: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    """A condition of a definition's status; empty when it has none of that type."""
-    found = ((document.get("status") or {}).get("conditions")) or ()
-    return next((one for one in found if one.get("type") == kind), {})
+def condition(document: Mapping[str, Any], condition_type: str) -> Mapping[str, Any]:
+    """Return the definition's condition of the given type, or an empty mapping."""
+    conditions = ((document.get("status") or {}).get("conditions")) or ()
+    return next((existing for existing in conditions if existing.get("type") == condition_type), {})
 
 
 def is_established(document: Mapping[str, Any]) -> bool:
@@ -42,14 +42,22 @@ def is_established(document: Mapping[str, Any]) -> bool:
     return condition(document, "Established").get("status") == "True"
 
 
-def set_condition(document: Document, kind: str, status: str, reason: str, message: str, timestamp: str) -> None:
-    """Set a condition, in place; its time changes with its status only."""
+def set_condition(
+    document: Document, condition_type: str, status: str, reason: str, message: str, timestamp: str
+) -> None:
+    """Set a condition in place. lastTransitionTime changes only if the status does."""
     conditions = document.setdefault("status", {}).setdefault("conditions", [])
-    new = {"type": kind, "status": status, "lastTransitionTime": timestamp, "reason": reason, "message": message}
-    for index, one in enumerate(conditions):
-        if one.get("type") == kind:
-            if one.get("status") == status:
-                new["lastTransitionTime"] = one.get("lastTransitionTime", timestamp)
+    new = {
+        "type": condition_type,
+        "status": status,
+        "lastTransitionTime": timestamp,
+        "reason": reason,
+        "message": message,
+    }
+    for index, existing in enumerate(conditions):
+        if existing.get("type") == condition_type:
+            if existing.get("status") == status:
+                new["lastTransitionTime"] = existing.get("lastTransitionTime", timestamp)
             conditions[index] = new
             return
     conditions.append(new)
@@ -80,7 +88,7 @@ def _default(document: Document) -> None:
 
 def _storage_version(document: Mapping[str, Any]) -> str:
     versions = document["spec"].get("versions") or ()
-    return next((str(one.get("name")) for one in versions if one.get("storage")), "")
+    return next((str(version.get("name")) for version in versions if version.get("storage")), "")
 
 
 def _initial_status(document: Document) -> Document:
@@ -91,7 +99,7 @@ def _initial_status(document: Document) -> Document:
     }
 
 
-def _carry(new: Document, old: Document) -> None:
+def _prepare_for_update(new: Document, old: Document) -> None:
     status = new["status"] = copy(old.get("status") or _initial_status(old))
     stored, storage = status.setdefault("storedVersions", []), _storage_version(new)
     if storage and storage not in stored:
@@ -126,7 +134,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
         errors.format("spec.group", group, formats.dns_subdomain(group))
         if "." not in group:
             errors.invalid("spec.group", group, "should be a domain with at least one dot")
-    _names(names, errors)
+    _validate_names(names, errors)
     if meta.get("name") != f"{names.get('plural', '')}.{group}":
         errors.invalid("metadata.name", meta.get("name", ""), 'must be spec.names.plural+"."+spec.group')
     scope = spec.get("scope")
@@ -148,23 +156,23 @@ def _validate(document: Document, errors: ErrorList) -> None:
             f'protected groups must have approval annotation "{APPROVED}", '
             "see https://github.com/kubernetes/enhancements/pull/1111",
         )
-    _versions(spec.get("versions") or [], errors)
-    _conversion(spec["conversion"], errors)
+    _validate_versions(spec.get("versions") or [], errors)
+    _validate_conversion(spec["conversion"], errors)
     if len(errors.causes) == 0:
-        _stored_versions(document, errors)
+        _validate_stored_versions(document, errors)
 
 
-def _names(names: Mapping[str, Any], errors: ErrorList) -> None:
+def _validate_names(names: Mapping[str, Any], errors: ErrorList) -> None:
     for field in ("plural", "singular", "kind", "listKind"):
         value = names.get(field) or ""
         path = f"spec.names.{field}"
         if not value:
             errors.required(path)
             continue
-        why = formats.dns_1035_label(value.lower() if field in ("kind", "listKind") else value)
-        if why is not None and field in ("kind", "listKind"):
-            why = f"may have mixed case, but should otherwise match: {why}"
-        errors.format(path, value, why)
+        problem = formats.dns_1035_label(value.lower() if field in ("kind", "listKind") else value)
+        if problem is not None and field in ("kind", "listKind"):
+            problem = f"may have mixed case, but should otherwise match: {problem}"
+        errors.format(path, value, problem)
     for field in ("shortNames", "categories"):
         for index, name in enumerate(names.get(field) or ()):
             errors.format(at(f"spec.names.{field}", index), name, formats.dns_1035_label(name))
@@ -172,24 +180,24 @@ def _names(names: Mapping[str, Any], errors: ErrorList) -> None:
         errors.invalid("spec.names.listKind", names["listKind"], "kind and listKind may not be the same")
 
 
-def _versions(versions: list[Document], errors: ErrorList) -> None:
+def _validate_versions(versions: list[Document], errors: ErrorList) -> None:
     if not versions:
         errors.required("spec.versions", "must have at least one version")
         return
     names = [version.get("name", "") for version in versions]
     if len(set(names)) < len(names):
         errors.invalid("spec.versions", names, "must contain unique version names")
-    storing = [version.get("name") for version in versions if version.get("storage")]
-    if len(storing) != 1:
+    storage_versions = [version.get("name") for version in versions if version.get("storage")]
+    if len(storage_versions) != 1:
         errors.invalid("spec.versions", names, "must have exactly one version marked as storage version")
     if not expressions.within_limit(versions, "spec.versions", errors):
         return
     if _has_costly_patterns(versions):
-        why = (
+        problem = (
             f"the patterns compile to more than {PATTERN_LIMIT} instructions together: "
             r"use maxLength instead of a counted repetition such as \pL{200}"
         )
-        errors.forbidden("spec.versions", why)
+        errors.forbidden("spec.versions", problem)
         return
     for index, version in enumerate(versions):
         path = at("spec.versions", index)
@@ -206,16 +214,16 @@ def _versions(versions: list[Document], errors: ErrorList) -> None:
                 errors.invalid(f"{path}.deprecationWarning", "", "must not be empty if specified")
         raw = (version.get("schema") or {}).get("openAPIV3Schema")
         has_status = "status" in (version.get("subresources") or {})
-        _schema(raw, f"{path}.schema.openAPIV3Schema", errors, has_status=has_status)
+        _validate_schema(raw, f"{path}.schema.openAPIV3Schema", errors, has_status=has_status)
         columns.validate(version.get("additionalPrinterColumns") or (), f"{path}.additionalPrinterColumns", errors)
         scale = (version.get("subresources") or {}).get("scale")
         if scale is not None:
-            _scale(scale, f"{path}.subresources.scale", errors)
-        _selectable(version.get("selectableFields") or (), raw, f"{path}.selectableFields", errors)
+            _validate_scale(scale, f"{path}.subresources.scale", errors)
+        _validate_selectable_fields(version.get("selectableFields") or (), raw, f"{path}.selectableFields", errors)
 
 
 def _has_costly_patterns(versions: Any) -> bool:
-    """Whether the different patterns in the schemas are too large together. It stops compiling when they are."""
+    """Whether the schemas' distinct patterns together exceed PATTERN_LIMIT. Compiling stops at the limit."""
     seen: set[str] = set()
     size, waiting = 0, [version.get("schema") for version in versions]
     while waiting and size <= PATTERN_LIMIT:
@@ -230,40 +238,42 @@ def _has_costly_patterns(versions: Any) -> bool:
     return size > PATTERN_LIMIT
 
 
-def _schema(raw: Any, path: str, errors: ErrorList, *, has_status: bool) -> None:
-    before = len(errors.causes)
+def _validate_schema(raw: Any, path: str, errors: ErrorList, *, has_status: bool) -> None:
+    error_count = len(errors.causes)
     structural_problems(raw, path, errors, has_status=has_status)
-    if len(errors.causes) > before:
+    if len(errors.causes) > error_count:
         return
     tree = StructuralSchema.of(raw)
-    check_costs(compile_rules(tree, path, errors, costed=True), path, errors)
-    _defaults(tree, path, errors)
+    check_costs(compile_rules(tree, path, errors, estimate_cost=True), path, errors)
+    _validate_defaults(tree, path, errors)
 
 
-def _defaults(schema: StructuralSchema, path: str, errors: ErrorList) -> None:
+def _validate_defaults(schema: StructuralSchema, path: str, errors: ErrorList) -> None:
     """Check that defaults are valid themselves and hold nothing that would be pruned."""
     if "default" in schema.raw:
-        where, value = f"{path}.default", copy({"": schema.raw["default"]})[""]
+        default_path, value = f"{path}.default", copy({"": schema.raw["default"]})[""]
         dropped: list[str] = []
-        schema.prune(value, where, dropped)
+        schema.prune(value, default_path, dropped)
         for name in dropped:
-            errors.invalid(where, schema.raw["default"], f"must not have unknown fields: {name}")
+            errors.invalid(default_path, schema.raw["default"], f"must not have unknown fields: {name}")
         if value is None and not schema.nullable:
-            errors.invalid(where, None, "must not be null unless nullable is true")
+            errors.invalid(default_path, None, "must not be null unless nullable is true")
         schema.fill(value)
-        found = ErrorList()
-        validate(schema, value, where, found)
-        errors.causes += [replace(one, field=where) if one.field == NO_FIELD else one for one in found.causes]
-    for name, place in schema.properties.items():
-        _defaults(place, keyed(f"{path}.properties", name), errors)
+        default_errors = ErrorList()
+        validate(schema, value, default_path, default_errors)
+        errors.causes += [
+            replace(cause, field=default_path) if cause.field == NO_FIELD else cause for cause in default_errors.causes
+        ]
+    for name, child in schema.properties.items():
+        _validate_defaults(child, keyed(f"{path}.properties", name), errors)
     if schema.items is not None:
-        _defaults(schema.items, f"{path}.items", errors)
+        _validate_defaults(schema.items, f"{path}.items", errors)
     if isinstance(schema.extra, StructuralSchema):
-        _defaults(schema.extra, f"{path}.additionalProperties", errors)
+        _validate_defaults(schema.extra, f"{path}.additionalProperties", errors)
 
 
-def _scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    for field, under in (
+def _validate_scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    for field, roots in (
         ("specReplicasPath", (".spec",)),
         ("statusReplicasPath", (".status",)),
         ("labelSelectorPath", (".status", ".spec")),
@@ -272,35 +282,35 @@ def _scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> None:
         if not value:
             if field != "labelSelectorPath":
                 errors.required(f"{path}.{field}")
-        elif jsonpath.simple_path(value) is None or not value.startswith(tuple(f"{one}." for one in under)):
-            errors.invalid(f"{path}.{field}", value, f"should be a json path under {' or '.join(under)}")
+        elif jsonpath.simple_path(value) is None or not value.startswith(tuple(f"{root}." for root in roots)):
+            errors.invalid(f"{path}.{field}", value, f"should be a json path under {' or '.join(roots)}")
 
 
-def _selectable(fields: Any, raw: Any, path: str, errors: ErrorList) -> None:
+def _validate_selectable_fields(fields: Any, raw: Any, path: str, errors: ErrorList) -> None:
     if len(fields) > SELECTABLE_MAX:
         errors.too_many(path, len(fields), SELECTABLE_MAX)
     seen: set[str] = set()
     for index, field in enumerate(fields):
-        where, text = f"{at(path, index)}.jsonPath", field.get("jsonPath") or ""
+        field_path, text = f"{at(path, index)}.jsonPath", field.get("jsonPath") or ""
         if not text:
-            errors.required(where)
+            errors.required(field_path)
             continue
         parts = jsonpath.simple_path(text)
-        place = raw
+        node = raw
         for part in parts or ():
-            place = (place.get("properties") or {}).get(part) if isinstance(place, dict) else None
-        if parts is None or not isinstance(place, dict):
-            errors.invalid(where, text, "is an invalid path: does not refer to a valid field")
+            node = (node.get("properties") or {}).get(part) if isinstance(node, dict) else None
+        if parts is None or not isinstance(node, dict):
+            errors.invalid(field_path, text, "is an invalid path: does not refer to a valid field")
         elif parts[0] == "metadata":
-            errors.invalid(where, text, "must not point to fields in metadata")
-        elif place.get("type") not in ("string", "boolean", "integer"):
-            errors.invalid(where, text, "must point to a field of type string, boolean or integer")
+            errors.invalid(field_path, text, "must not point to fields in metadata")
+        elif node.get("type") not in ("string", "boolean", "integer"):
+            errors.invalid(field_path, text, "must point to a field of type string, boolean or integer")
         if text in seen:
-            errors.duplicate(where, text)
+            errors.duplicate(field_path, text)
         seen.add(text)
 
 
-def _conversion(conversion: Mapping[str, Any], errors: ErrorList) -> None:
+def _validate_conversion(conversion: Mapping[str, Any], errors: ErrorList) -> None:
     strategy, webhook = conversion.get("strategy"), conversion.get("webhook")
     errors.one_of("spec.conversion.strategy", strategy, ("None", "Webhook"))
     if strategy != "Webhook":
@@ -320,7 +330,7 @@ def _conversion(conversion: Mapping[str, Any], errors: ErrorList) -> None:
 
 
 def validate_client_config(config: Any, path: str, errors: ErrorList) -> None:
-    """Check how a webhook is reached: by a URL or a Service, over TLS."""
+    """Validate a webhook's clientConfig: either an HTTPS URL or a Service."""
     if not isinstance(config, dict):
         errors.required(path)
         return
@@ -342,12 +352,12 @@ def validate_client_config(config: Any, path: str, errors: ErrorList) -> None:
                 errors.required(f"{path}.service.{field}")
         port = service.get("port", 443)
         errors.format(f"{path}.service.port", port, formats.port_number(port))
-        where = service.get("path")
-        if where and not where.startswith("/"):
-            errors.invalid(f"{path}.service.path", where, "must start with a '/'")
+        url_path = service.get("path")
+        if url_path and not url_path.startswith("/"):
+            errors.invalid(f"{path}.service.path", url_path, "must start with a '/'")
 
 
-def _stored_versions(document: Mapping[str, Any], errors: ErrorList) -> None:
+def _validate_stored_versions(document: Mapping[str, Any], errors: ErrorList) -> None:
     versions = {version.get("name") for version in document["spec"]["versions"]}
     for index, name in enumerate((document.get("status") or {}).get("storedVersions") or ()):
         if name not in versions:
@@ -366,7 +376,7 @@ def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
     stored = (new.get("status") or {}).get("storedVersions") or []
     if _storage_version(new) not in stored:
         errors.invalid("status.storedVersions", stored, f"must have the storage version {_storage_version(new)}")
-    _stored_versions(new, errors)
+    _validate_stored_versions(new, errors)
 
 
 def _row(document: Document, _now: dt.datetime) -> list[Any]:
@@ -388,7 +398,7 @@ DEFINITIONS = Resource(
     validate_update=_validate_update,
     validate_status=_validate_status,
     warn=columns.warnings,
-    prepare_for_update=_carry,
+    prepare_for_update=_prepare_for_update,
     initial_status=_initial_status,
     before_delete=_before_delete,
     columns=(

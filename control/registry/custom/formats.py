@@ -64,7 +64,7 @@ def _date_time(text: str) -> bool:
 
 
 def _address(separator: str) -> Check:
-    """A check for an IP address that contains `separator`; an IPv4 address within IPv6 therefore counts as both."""
+    """Return a check for an IP address that contains `separator`; an IPv4 address within IPv6 therefore counts as both."""
     parses = _parses(ipaddress.ip_address)
     return lambda text: separator in text and "%" not in text and parses(text)
 
@@ -74,7 +74,8 @@ def _cidr(text: str) -> bool:
     return length.isascii() and length.isdecimal() and _parses(ipaddress.ip_interface)(text)
 
 
-# In words: letters, digits and symbols, with single hyphens inside. One label alone has a hyphen at its second place or none.
+# Labels consist of letters, digits and symbols, with hyphens only inside. A name with a single label may have a hyphen
+# only as its second character.
 _W: Final = r"a-zA-Z0-9\p{S}\p{L}"
 _HOST: Final = rf"^([{_W}](-?[{_W}]{{0,62}})?|([{_W}]([-{_W}]{{0,61}}[{_W}])?\.)+[{_W}](-?[{_W}]){{1,62}})$"
 
@@ -97,7 +98,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 
 
 def _uri(text: str) -> bool:
-    """What may appear in the first line of an HTTP request: an absolute path, or a URI with its scheme."""
+    """Whether a string is a valid HTTP request target: an absolute path, a URI with a scheme, or "*"."""
     if not text or _CONTROL.search(text):
         return False
     scheme, colon, rest = text.partition(":")
@@ -113,7 +114,7 @@ def _uri(text: str) -> bool:
     return not _UNESCAPED.search(path)
 
 
-# --- the table ---
+# --- checks by format name ---
 
 _HEX: Final = "[0-9a-fA-F]"
 _BYTE: Final = r"\s*(0|[1-9]\d?|1\d\d|2[0-4]\d|25[0-5])\s*"

@@ -21,7 +21,7 @@ def parse(path: str) -> Path:
 
 
 def find(document: Any, path: str, budget: Budget | None = None) -> list[Any]:
-    """The values at a path. As in Kubernetes, there are none if the path does not fit the document.
+    """Return the values at a path. As in Kubernetes, there are none if the path does not fit the document.
 
     Raises:
         ValueError: the path is malformed, or visits too many values.
@@ -36,6 +36,6 @@ def find(document: Any, path: str, budget: Budget | None = None) -> list[Any]:
 
 
 def simple_path(path: str) -> list[str] | None:
-    """The names of a path that only names fields; None for any other."""
+    """Split a path such as `.spec.replicas` into field names. Return None if it uses any other JSONPath syntax."""
     parts = re.findall(r"\.([A-Za-z0-9_\-$]+)", path)
     return parts if parts and "".join(f".{part}" for part in parts) == path else None

@@ -1,7 +1,7 @@
 """Checks a value against one schema node, keyword by keyword, with kube-openapi's messages.
 
-Failures of `allOf`, `anyOf`, `oneOf` and `not` are reported as in Kubernetes: one message for the whole, without a field,
-and the errors of the alternative that comes nearest.
+Failures of `allOf`, `anyOf`, `oneOf` and `not` are reported as in Kubernetes: a summary without a field path, followed
+by the errors of the closest alternative.
 """
 
 from __future__ import annotations
@@ -15,42 +15,42 @@ from control.registry.custom.formats import matches_format
 from control.registry.custom.schema import Json
 from control.registry.fielderrors import CAUSE_LIMIT, ErrorList, at
 
-NO_FIELD: Final = "<nil>"  # what Kubernetes writes where a problem belongs to the object as a whole
+NO_FIELD: Final = "<nil>"  # Kubernetes' field path for an error about the whole object
 INTEGER_BITS: Final = {"int32": 31, "int64": 63}  # by format; without one it is int64
-FLOAT_MAX: Final = 3.4028234663852886e38  # of the format float
+FLOAT_MAX: Final = 3.4028234663852886e38  # the largest value of the format "float"
 
 
 def check(raw: Json, value: Any, path: str, errors: ErrorList) -> bool:
     """Check a value against a node's own keywords; return whether its children are worth checking."""
     body = f"{path} in body" if path else "in body"
     types = _types(raw)
-    right = value is not None and (not types or any(_is_of(one, value) for one in types))
-    if not right and not (value is None and (raw.get("nullable") is True or not types)):
-        found = type_of(value)
-        errors.mistyped(path, found, f'{body} must be of type {",".join(types)}: "{found}"')
+    type_matches = value is not None and (not types or any(_has_type(expected, value) for expected in types))
+    if not type_matches and not (value is None and (raw.get("nullable") is True or not types)):
+        actual = type_of(value)
+        errors.mistyped(path, actual, f'{body} must be of type {",".join(types)}: "{actual}"')
     if value is None:
         return False
     enum = raw.get("enum")
-    if right and enum is not None and not _is_among(value, enum):
-        errors.unsupported(path, value, [one if isinstance(one, str) else str(one) for one in enum])
-    _junctors(raw, value, path, errors)
+    if type_matches and enum is not None and not _in_enum(value, enum):
+        errors.unsupported(path, value, [allowed if isinstance(allowed, str) else str(allowed) for allowed in enum])
+    _check_junctors(raw, value, path, errors)
     if isinstance(value, str):
-        _text(raw, value, path, body, errors)
+        _check_string(raw, value, path, body, errors)
     elif isinstance(value, dict):
-        return _object(raw, value, path, body, errors) and right
+        return _check_object(raw, value, path, body, errors) and type_matches
     elif isinstance(value, list):
-        _array(raw, value, path, body, errors)
+        _check_array(raw, value, path, body, errors)
     elif not isinstance(value, bool):
-        _number(raw, value, path, body, errors)
-    return right
+        _check_number(raw, value, path, body, errors)
+    return type_matches
 
 
-def _is_among(value: Any, enum: list[Any]) -> bool:
+def _in_enum(value: Any, enum: list[Any]) -> bool:
     return value in enum if type(value) is str else any(equal(value, member) for member in enum)
 
 
 def type_of(value: Any) -> str:
-    """JSON Schema's name for a value's type."""
+    """Return JSON Schema's name for a value's type."""
     match value:
         case None:
             return "null"
@@ -73,16 +73,16 @@ def _types(raw: Json) -> Sequence[str]:
     return (raw["type"],) if raw.get("type") else ()
 
 
-def _is_of(wanted: str, value: Any) -> bool:
-    found = type_of(value)
-    return found == wanted or (wanted == "number" and found == "integer")
+def _has_type(expected: str, value: Any) -> bool:
+    actual = type_of(value)
+    return actual == expected or (expected == "number" and actual == "integer")
 
 
-def _text(raw: Json, value: str, path: str, body: str, errors: ErrorList) -> None:
-    if (longest := raw.get("maxLength")) is not None and len(value) > longest:
-        errors.too_long(path, longest)
-    if (shortest := raw.get("minLength")) is not None and len(value) < shortest:
-        errors.invalid(path, value, f"{body} should be at least {shortest} chars long")
+def _check_string(raw: Json, value: str, path: str, body: str, errors: ErrorList) -> None:
+    if (max_length := raw.get("maxLength")) is not None and len(value) > max_length:
+        errors.too_long(path, max_length)
+    if (min_length := raw.get("minLength")) is not None and len(value) < min_length:
+        errors.invalid(path, value, f"{body} should be at least {min_length} chars long")
     if (pattern := raw.get("pattern")) and not _matches(pattern, value):
         errors.invalid(path, value, f"{body} should match '{pattern}'")
     format_name = raw.get("format")
@@ -94,16 +94,16 @@ def _matches(pattern: str, value: str) -> bool:
     try:
         return cel.regex(pattern).search(value) is not None
     except cel.EvaluationError:
-        return True  # refused when the CRD was made
+        return True  # an invalid pattern is rejected when the CRD is written
 
 
-def _object(raw: Json, value: dict[str, Any], path: str, body: str, errors: ErrorList) -> bool:
-    """Whether a map has an allowed number of members; only then are its fields checked."""
-    if (least := raw.get("minProperties")) is not None and len(value) < least:
-        errors.invalid(path, value, f"{body} should have at least {least} properties")
+def _check_object(raw: Json, value: dict[str, Any], path: str, body: str, errors: ErrorList) -> bool:
+    """Check an object's size and required fields. Return False if the size is wrong, so that its fields are skipped."""
+    if (minimum := raw.get("minProperties")) is not None and len(value) < minimum:
+        errors.invalid(path, value, f"{body} should have at least {minimum} properties")
         return False
-    if (most := raw.get("maxProperties")) is not None and len(value) > most:
-        errors.too_many(path, len(value), most)
+    if (maximum := raw.get("maxProperties")) is not None and len(value) > maximum:
+        errors.too_many(path, len(value), maximum)
         return False
     for name in raw.get("required") or ():
         if name not in value:
@@ -111,20 +111,20 @@ def _object(raw: Json, value: dict[str, Any], path: str, body: str, errors: Erro
     return True
 
 
-def _array(raw: Json, value: list[Any], path: str, body: str, errors: ErrorList) -> None:
-    if (most := raw.get("maxItems")) is not None and len(value) > most:
-        errors.too_many(path, len(value), most)
-    if (least := raw.get("minItems")) is not None and len(value) < least:
-        errors.invalid(path, value, f"{body} should have at least {least} items")
+def _check_array(raw: Json, value: list[Any], path: str, body: str, errors: ErrorList) -> None:
+    if (maximum := raw.get("maxItems")) is not None and len(value) > maximum:
+        errors.too_many(path, len(value), maximum)
+    if (minimum := raw.get("minItems")) is not None and len(value) < minimum:
+        errors.invalid(path, value, f"{body} should have at least {minimum} items")
 
 
 # --- numbers ---
 
 
-def _number(raw: Json, value: float, path: str, body: str, errors: ErrorList) -> None:
+def _check_number(raw: Json, value: float, path: str, body: str, errors: ErrorList) -> None:
     low, high, step = raw.get("minimum"), raw.get("maximum"), raw.get("multipleOf")
     # A schema's own bounds must fit the format too: `maximum: 4294967295` on an int32 refuses every value.
-    for what, number in (
+    for label, number in (
         ("Checked", value),
         ("MultipleOf", step),
         ("Maximum boundary", high),
@@ -132,7 +132,7 @@ def _number(raw: Json, value: float, path: str, body: str, errors: ErrorList) ->
     ):
         if number is not None and not _in_range(raw, number):
             detail = f"with format {raw['format']}" if raw.get("format") else "(default format)"
-            _invalid(errors, f"{what} value must be of type {raw['type']} {detail} in {path}")
+            _invalid(errors, f"{label} value must be of type {raw['type']} {detail} in {path}")
     if low is not None:
         if raw.get("exclusiveMinimum") and value <= low:
             errors.invalid(path, value, f"{body} should be greater than {low}")
@@ -162,77 +162,77 @@ def _invalid(errors: ErrorList, text: str) -> None:
     errors.invalid(NO_FIELD, "", text)
 
 
-def _junctors(raw: Json, value: Any, path: str, errors: ErrorList) -> None:
-    if some := raw.get("anyOf"):
-        found = []
-        for one in some:
-            found.append(_problems(one, value, path))
-            if not found[-1]:
+def _check_junctors(raw: Json, value: Any, path: str, errors: ErrorList) -> None:
+    if any_of := raw.get("anyOf"):
+        results = []
+        for alternative in any_of:
+            results.append(_subschema_errors(alternative, value, path))
+            if not results[-1]:
                 break
         else:
             _invalid(errors, f'"{path}" must validate at least one schema (anyOf)')
-            _add(errors, _nearest(some, found, value))
+            _merge_errors(errors, _closest_errors(any_of, results, value))
     if one_of := raw.get("oneOf"):
-        found = _tried(one_of, value, path)
-        valid = sum(not one for one in found)
+        results = _errors_per_alternative(one_of, value, path)
+        valid = sum(not result for result in results)
         if valid != 1:
             count = f"{valid} valid alternatives" if valid else "none valid"
             _invalid(errors, f'"{path}" must validate one and only one schema (oneOf). Found {count}')
         if not valid:
-            _add(errors, _nearest(one_of, found, value))
-    if every := raw.get("allOf"):
-        found = _tried(every, value, path)
-        if any(found):
-            none = ". None validated" if all(found) else ""
-            _invalid(errors, f'"{path}" must validate all the schemas (allOf){none}')
-        for one in found:
-            _add(errors, one)
-    if raw.get("not") is not None and not _problems(raw["not"], value, path):
+            _merge_errors(errors, _closest_errors(one_of, results, value))
+    if all_of := raw.get("allOf"):
+        results = _errors_per_alternative(all_of, value, path)
+        if any(results):
+            suffix = ". None validated" if all(results) else ""
+            _invalid(errors, f'"{path}" must validate all the schemas (allOf){suffix}')
+        for result in results:
+            _merge_errors(errors, result)
+    if raw.get("not") is not None and not _subschema_errors(raw["not"], value, path):
         _invalid(errors, f'"{path}" must not validate the schema (not)')
 
 
-def _tried(alternatives: Sequence[Any], value: Any, path: str) -> list[ErrorList]:
-    return [_problems(one, value, path) for one in alternatives]
+def _errors_per_alternative(alternatives: Sequence[Any], value: Any, path: str) -> list[ErrorList]:
+    return [_subschema_errors(alternative, value, path) for alternative in alternatives]
 
 
-def _problems(raw: Any, value: Any, path: str) -> ErrorList:
-    """What is wrong with a value and all below it by a narrowing schema."""
+def _subschema_errors(raw: Any, value: Any, path: str) -> ErrorList:
+    """Return the errors of a value against a schema inside allOf, anyOf, oneOf or not."""
     errors = ErrorList()
-    _narrow(raw, value, path, errors)
+    _check_recursively(raw, value, path, errors)
     return errors
 
 
-def _narrow(raw: Any, value: Any, path: str, errors: ErrorList) -> None:
+def _check_recursively(raw: Any, value: Any, path: str, errors: ErrorList) -> None:
     if not isinstance(raw, dict) or not check(raw, value, path, errors):
         return
     if isinstance(value, dict):
-        for name, inner in (raw.get("properties") or {}).items():
+        for name, child in (raw.get("properties") or {}).items():
             if name in value:
-                _narrow(inner, value[name], at(path, name), errors)
+                _check_recursively(child, value[name], at(path, name), errors)
     elif isinstance(value, list) and raw.get("items"):
         for index, member in enumerate(value):
-            _narrow(raw["items"], member, at(path, index), errors)
+            _check_recursively(raw["items"], member, at(path, index), errors)
 
 
-def _add(errors: ErrorList, found: ErrorList) -> None:
+def _merge_errors(errors: ErrorList, new_errors: ErrorList) -> None:
     if len(errors.causes) <= CAUSE_LIMIT:  # further ones would not be shown
-        errors.causes += [cause for cause in found.causes[: CAUSE_LIMIT + 1] if cause not in errors.causes]
+        errors.causes += [cause for cause in new_errors.causes[: CAUSE_LIMIT + 1] if cause not in errors.causes]
 
 
-def _nearest(alternatives: Sequence[Any], found: Sequence[ErrorList], value: Any) -> ErrorList:
-    """What is wrong with the alternative that says most about the value; the first of several."""
-    extents = [_extent(one, value) for one in alternatives]
-    return found[extents.index(max(extents))]
+def _closest_errors(alternatives: Sequence[Any], results: Sequence[ErrorList], value: Any) -> ErrorList:
+    """Return the errors of the first alternative with the highest match score."""
+    scores = [_match_score(alternative, value) for alternative in alternatives]
+    return results[scores.index(max(scores))]
 
 
-def _extent(raw: Any, value: Any) -> int:
-    """How many nodes of a schema apply to a value; a matching type counts once more."""
+def _match_score(raw: Any, value: Any) -> int:
+    """Score how closely a schema matches a value: 2 for each node that applies, plus 1 if its type matches."""
     if not isinstance(raw, dict) or value is None:
         return 0
     types = _types(raw)
-    count = 2 + any(_is_of(one, value) for one in types)
+    count = 2 + any(_has_type(expected, value) for expected in types)
     if isinstance(value, dict):
-        count += sum(_extent(inner, value.get(name)) for name, inner in (raw.get("properties") or {}).items())
+        count += sum(_match_score(child, value.get(name)) for name, child in (raw.get("properties") or {}).items())
     elif isinstance(value, list):
-        count += sum(_extent(raw.get("items"), member) for member in value)
+        count += sum(_match_score(raw.get("items"), member) for member in value)
     return count

@@ -1,12 +1,10 @@
 """Custom kinds: a served version of a CustomResourceDefinition as a `Resource`.
 
-In addition to what every Resource does, documents are normalised by the version's own schema: metadata by Kubernetes',
-unknown fields pruned (or refused, or warned of), defaults filled in, then values and CEL rules checked. A CRD that
-was accepted always makes its kinds; nothing here can fail on one.
+Metadata is normalized by Kubernetes' schema, and the rest by the version's own schema. Unknown fields are pruned or
+rejected, defaults are set, and then values and CEL rules are validated. Building the kinds of an accepted CRD cannot fail.
 
-What is read from the store passes pruning and defaulting again, since the schema may have changed after it was
-written. A document that needs neither is handed on as bytes; which ones those are is remembered by value, so that each
-is checked only once.
+Stored objects are pruned and defaulted again when they are read, because the schema may have changed. If that changes
+nothing, the stored bytes are served directly. Such bytes are cached, so that they are checked only once.
 """
 
 from __future__ import annotations
@@ -31,10 +29,10 @@ from control.registry.resources import Document, Resource, ScalePaths
 from control.registry.schemas import META, Field, Schema, compile_check, published
 from steersman.errors import ApiError, bad_request
 
-NORMALIZED_CACHE_SIZE: Final = 20_000  # values known to need no work: as many objects as are listed again and again
-# After one of these errors the rules' types do not hold, so the rules are not run, and the error says so.
+NORMALIZED_CACHE_SIZE: Final = 20_000  # stored values known to be normalized; sized for frequently listed objects
+# After any of these errors, values may not have the types that the CEL rules expect, so the rules are skipped.
 BLOCKING_ERROR_TYPES: Final = frozenset(
-    f"FieldValue{why}" for why in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")
+    f"FieldValue{reason}" for reason in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")
 )
 RULES_SKIPPED_MESSAGE: Final = (
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete "
@@ -64,18 +62,16 @@ class CustomKind(Resource):
 
     @cached_property
     def is_custom(self) -> bool:
-        """Always true, whatever the group is called."""
         return True
 
     @cached_property
     def schema(self) -> Schema:
-        """The kind's tree."""
         reversed_group = ".".join(reversed(self.group.split(".")))
         return self.tree.to_schema(f"{reversed_group}.{self.version}.{self.kind}")
 
     @cached_property
     def check(self) -> jsonschema_rs.Draft4Validator:
-        """The compiled check of what every object has."""
+        """The compiled check of apiVersion, kind and metadata."""
         return _ENVELOPE_CHECK
 
     def normalize(self, document: Document, mode: str = STRICT, *, partial: bool = False) -> list[str]:
@@ -114,57 +110,57 @@ class CustomKind(Resource):
         warnings = super().normalize_parsed(document, mode, messages)
         return [self.deprecation, *warnings] if self.deprecation and mode != IGNORE else warnings
 
-    def _decoding_error(self, why: str) -> Exception:
-        return bad_request(f'{self.kind} in version "{self.version}" cannot be handled as a {self.kind}: {why}')
+    def _decoding_error(self, reason: str) -> Exception:
+        return bad_request(f'{self.kind} in version "{self.version}" cannot be handled as a {self.kind}: {reason}')
 
 
 class CustomConversion:
-    """Between what is stored of a custom kind and one of its versions."""
+    """Converts a custom resource between its stored form and one served version."""
 
     def __init__(self, kind: Callable[[], CustomKind], stored_version: str, convert: Converter | None) -> None:
-        """`convert` asks a webhook; None: versions differ in their names alone."""
+        """`convert` calls the conversion webhook. If it is None, conversion changes only the apiVersion."""
         self._kind = kind
         self._stored_version = stored_version
         self._convert = convert
-        self._as_shown: set[bytes] = set()
+        self._normalized_values: set[bytes] = set()
 
     def is_stored_as_served(self, value: bytes) -> bool:
-        """Whether stored bytes are already what is shown."""
-        if value in self._as_shown:
+        """Whether stored bytes have this version, and need no pruning or defaulting."""
+        if value in self._normalized_values:
             return True
         kind, document = self._kind(), codec.decode_stored(value)
         if document.get("apiVersion") != kind.api_version:
             return False
         if kind.tree.prune(document, "", [], root=True) or _fill_stored(kind.tree, document):
             return False
-        if len(self._as_shown) >= NORMALIZED_CACHE_SIZE:
-            self._as_shown.clear()
-        self._as_shown.add(value)
+        if len(self._normalized_values) >= NORMALIZED_CACHE_SIZE:
+            self._normalized_values.clear()
+        self._normalized_values.add(value)
         return True
 
     async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Stored documents in this version's representation. Raises ApiError."""
+        """Convert stored documents to this version, then prune and default them. Raises ApiError."""
         kind = self._kind()
-        shown = await self._to(documents, kind.api_version)
-        for document in shown:
+        served = await self._to_version(documents, kind.api_version)
+        for document in served:
             kind.tree.prune(document, "", [], root=True)
             _fill_stored(kind.tree, document)
-        return shown
+        return served
 
     async def to_storage(self, document: Document) -> Document:
-        """A document of this version in the stored representation. Raises ApiError."""
-        (stored,) = await self._to([document], self._stored_version)
+        """Convert a document of this version to the storage version. Raises ApiError."""
+        (stored,) = await self._to_version([document], self._stored_version)
         return stored
 
-    async def _to(self, documents: list[Document], api_version: str) -> list[Document]:
+    async def _to_version(self, documents: list[Document], api_version: str) -> list[Document]:
         if self._convert is None:
             for document in documents:
                 document["apiVersion"] = api_version
             return documents
-        foreign = [index for index, document in enumerate(documents) if document.get("apiVersion") != api_version]
-        if foreign:
-            converted = await self._convert([documents[index] for index in foreign], api_version)
-            for index, document in zip(foreign, converted, strict=True):
+        to_convert = [index for index, document in enumerate(documents) if document.get("apiVersion") != api_version]
+        if to_convert:
+            converted = await self._convert([documents[index] for index in to_convert], api_version)
+            for index, document in zip(to_convert, converted, strict=True):
                 documents[index] = document
         return documents
 
@@ -178,7 +174,7 @@ def _fill_stored(tree: StructuralSchema, document: Document) -> bool:
 
 
 def kinds_of(crd: Mapping[str, Any], convert: Converter | None = None) -> list[CustomKind]:
-    """The kinds that an accepted definition serves, the preferred version first."""
+    """Return the kinds that an accepted definition serves, the preferred version first."""
     spec, names = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or crd["spec"]["names"]
     storage = next(version for version in spec["versions"] if version["storage"])
     hub = _kind(spec, names, storage, None, convert)
@@ -191,7 +187,7 @@ def kinds_of(crd: Mapping[str, Any], convert: Converter | None = None) -> list[C
 
 
 def version_order(version: str) -> tuple[Any, ...]:
-    """The sorting key by which v2 comes before v1, that before v1beta1, that before v1alpha1, and names come last."""
+    """Return a sort key for Kubernetes' version priority: v2, v1, v1beta1, v1alpha1, then other names."""
     match = re.fullmatch(r"v(\d+)(?:(alpha|beta)(\d+))?", version)
     if match is None:
         return (1, version)
@@ -211,10 +207,10 @@ def _kind(
     subresources = version.get("subresources") or {}
     has_status, scale = "status" in subresources, subresources.get("scale")
     columns, row = table_of(version)
-    check = _checks(tree, rules)
+    check = _validator(tree, rules)
     storage_version = next(v["name"] for v in spec["versions"] if v["storage"])
-    made: list[CustomKind] = []
-    conversion = CustomConversion(lambda: made[0], f"{spec['group']}/{storage_version}", convert)
+    kind_ref: list[CustomKind] = []
+    conversion = CustomConversion(lambda: kind_ref[0], f"{spec['group']}/{storage_version}", convert)
     kind = CustomKind(
         group=spec["group"],
         version=version["name"],
@@ -253,7 +249,7 @@ def _kind(
         tree=tree,
         rules=rules,
     )
-    made.append(kind)
+    kind_ref.append(kind)
     return kind
 
 
@@ -264,15 +260,15 @@ def _deprecation(spec: Mapping[str, Any], names: Mapping[str, Any], version: Map
     return str(message) if message else f"{spec['group']}/{version['name']} {names['kind']} is deprecated"
 
 
-def _checks(tree: StructuralSchema, rules: Rules | None) -> Callable[[Document, Document | None, ErrorList], None]:
+def _validator(tree: StructuralSchema, rules: Rules | None) -> Callable[[Document, Document | None, ErrorList], None]:
     def check(document: Document, old: Document | None, errors: ErrorList) -> None:
-        before = () if old is None else (old,)
-        validate(tree, document, "", errors, *before)
+        old_argument = () if old is None else (old,)
+        validate(tree, document, "", errors, *old_argument)
         if rules is None:
             return
         if any(cause.reason in BLOCKING_ERROR_TYPES for cause in errors.causes):
             errors.invalid(NO_FIELD, None, RULES_SKIPPED_MESSAGE)
         else:
-            rules.check(document, errors, *before)
+            rules.check(document, errors, *old_argument)
 
     return check

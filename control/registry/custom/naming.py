@@ -1,8 +1,7 @@
 """Accepts a definition's names unless another definition in its group already uses them.
 
-A name that is taken is left out of `status.acceptedNames`, the rest is accepted; with all its names accepted for the first time a
-definition is Established, and stays so. Pure: all definitions in, the new status out. Source: apiextensions-apiserver's
-naming and establishing controllers.
+A conflicting name is left out of `status.acceptedNames`. A definition becomes Established once all its names have been
+accepted, and stays Established. Source: apiextensions-apiserver's naming and establishing controllers.
 """
 
 from __future__ import annotations
@@ -16,25 +15,27 @@ from control.registry.resources import Document
 
 
 def accepted(crd: Mapping[str, Any], others: Iterable[Mapping[str, Any]], timestamp: str) -> Document:
-    """The definition with its names and conditions decided; the same as before when nothing changed.
+    """Return the definition with updated acceptedNames and conditions. The result equals `crd` if nothing changed.
 
-    `others`: those of its group, at least. All but the status is shared with `crd`, which may be large.
+    `others` must include all definitions of the same group. Only the status is copied, because a CRD may be large.
     """
     document: Document = {**crd, "status": copy(crd.get("status") or {})}
     spec = document["spec"]
-    wanted = spec["names"]
+    requested = spec["names"]
     resources: set[str] = set()
     kinds: set[str] = set()
     for other in others:
         if other["metadata"]["name"] == document["metadata"]["name"] or other["spec"].get("group") != spec["group"]:
             continue
-        taken = (other.get("status") or {}).get("acceptedNames") or {}
+        other_names = (other.get("status") or {}).get("acceptedNames") or {}
         resources |= {
-            name for name in (taken.get("plural"), taken.get("singular"), *(taken.get("shortNames") or ())) if name
+            name
+            for name in (other_names.get("plural"), other_names.get("singular"), *(other_names.get("shortNames") or ()))
+            if name
         }
-        kinds |= {name for name in (taken.get("kind"), taken.get("listKind")) if name}
-    before = (document.get("status") or {}).get("acceptedNames") or {}
-    names: Document = {"plural": before.get("plural", ""), "kind": before.get("kind", "")}
+        kinds |= {name for name in (other_names.get("kind"), other_names.get("listKind")) if name}
+    previous = (document.get("status") or {}).get("acceptedNames") or {}
+    names: Document = {"plural": previous.get("plural", ""), "kind": previous.get("kind", "")}
     problem: tuple[str, str] | None = None
     for field, used, reason in (
         ("plural", resources, "PluralConflict"),
@@ -43,17 +44,17 @@ def accepted(crd: Mapping[str, Any], others: Iterable[Mapping[str, Any]], timest
         ("kind", kinds, "KindConflict"),
         ("listKind", kinds, "ListKindConflict"),
     ):
-        values = wanted.get(field) or ()
+        values = requested.get(field) or ()
         conflicts = [name for name in ((values,) if isinstance(values, str) else values) if name in used]
         if conflicts:
             message = ", ".join(f'"{name}" is already in use' for name in conflicts)
             problem = problem or (reason, message)
-            if field in before:
-                names[field] = before[field]
+            if field in previous:
+                names[field] = previous[field]
         elif values:
             names[field] = values
-    if wanted.get("categories"):
-        names["categories"] = wanted["categories"]
+    if requested.get("categories"):
+        names["categories"] = requested["categories"]
     document["status"]["acceptedNames"] = names
     if problem is None:
         set_condition(document, "NamesAccepted", "True", "NoConflicts", "no conflicts found", timestamp)

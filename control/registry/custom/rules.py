@@ -1,9 +1,9 @@
-"""x-kubernetes-validations: CEL rules of a schema, compiled with it and run on objects that fit it.
+"""Compiles and runs the CEL validation rules of a CRD's schema (x-kubernetes-validations).
 
-Rules are compiled once, when a CRD is validated or its kind is served, against types made from the schema; a rule that can't work
-refuses the CRD. On an object each rule sees the value at its schema node as `self`; a rule that names `oldSelf`
-compares with the value before and runs on updates only, unless it says `optionalOldSelf`. A rule that does not use
-`oldSelf` is not run again on a value that stays as it was. All rules of one object share a budget of steps.
+Rules are compiled against the schema's types when a CRD is validated or its kind is served. A rule that does not
+compile makes the CRD invalid. Each rule sees the value at its schema node as `self`. A rule that uses `oldSelf` runs
+only on updates, unless it sets `optionalOldSelf`. Other rules are skipped if the value is unchanged. All rules of one
+object share a budget of steps.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ABSENT: Final = object()
 
 
 def type_of(schema: StructuralSchema, name: str, *, root: bool = False) -> types.Type:
-    """The CEL type of the values at a schema node."""
+    """Return the CEL type of the values at a schema node."""
     if schema.int_or_string:
         return types.DYN
     match schema.type:
@@ -52,14 +52,14 @@ def type_of(schema: StructuralSchema, name: str, *, root: bool = False) -> types
                 return types.map_of(types.STRING, type_of(schema.extra, f"{name}.@elem"))
             if schema.extra is True:
                 return types.map_of(types.STRING, types.DYN)
-            return _object(schema, name, root=root)
+            return _object_type(schema, name, root=root)
     return types.DYN
 
 
-def _object(schema: StructuralSchema, name: str, *, root: bool) -> types.Type:
+def _object_type(schema: StructuralSchema, name: str, *, root: bool) -> types.Type:
     fields = {
-        escaped: type_of(place, f"{name}.{property_name}")
-        for property_name, place in schema.properties.items()
+        escaped: type_of(child, f"{name}.{property_name}")
+        for property_name, child in schema.properties.items()
         if (escaped := cel.escaped(property_name)) is not None
     }
     if root or schema.embedded:
@@ -89,7 +89,7 @@ class Rule:
 
 @dataclass(eq=False)
 class Rules:
-    """The rules of a schema node and of all below it; nodes without any are left out."""
+    """The compiled rules of a schema node and its descendants. Subtrees without rules are omitted."""
 
     schema: StructuralSchema
     own: list[Rule] = field(default_factory=list)
@@ -98,7 +98,7 @@ class Rules:
     extra: Rules | None = None
 
     def check(self, value: Any, errors: ErrorList, old: Any = _ABSENT) -> None:
-        """Run the rules on an object that fits its schema; `old`: what it is to replace."""
+        """Run the rules on an object that matches its schema. On an update, `old` is the stored object."""
         self.run_all(value, old, "", errors, [OBJECT_BUDGET])
 
     def run_all(self, value: Any, old: Any, path: str, errors: ErrorList, budget: list[int]) -> bool:
@@ -109,20 +109,20 @@ class Rules:
             if not _run(rule, self.schema, value, old, path, errors, budget):
                 return False
         if isinstance(value, dict):
-            holder = old if isinstance(old, dict) else {}
-            for name, inner in value.items():
-                below = self.properties.get(name, self.extra)
-                if below is None:
+            old_fields = old if isinstance(old, dict) else {}
+            for name, item in value.items():
+                child_rules = self.properties.get(name, self.extra)
+                if child_rules is None:
                     continue
-                where = keyed(path, name) if below is self.extra else at(path, name)
-                if not below.run_all(inner, holder.get(name, _ABSENT), where, errors, budget):
+                item_path = keyed(path, name) if child_rules is self.extra else at(path, name)
+                if not child_rules.run_all(item, old_fields.get(name, _ABSENT), item_path, errors, budget):
                     return False
         elif isinstance(value, list) and self.items is not None:
             keys = self.schema.list_keys if self.schema.list_type == "map" else ()
-            known = {_key(member, keys): member for member in old} if keys and isinstance(old, list) else {}
-            for index, inner in enumerate(value):
-                before = known.get(_key(inner, keys), _ABSENT) if keys else _ABSENT
-                if not self.items.run_all(inner, before, at(path, index), errors, budget):
+            old_by_key = {_key(member, keys): member for member in old} if keys and isinstance(old, list) else {}
+            for index, item in enumerate(value):
+                old_item = old_by_key.get(_key(item, keys), _ABSENT) if keys else _ABSENT
+                if not self.items.run_all(item, old_item, at(path, index), errors, budget):
                     return False
         return True
 
@@ -145,18 +145,22 @@ def _run(
             values["oldSelf"] = old
     elif old is not _ABSENT and equal(value, old):
         return True
-    shown = schema.type or "object"
-    own_limit = budget[0] >= cel.BUDGET  # else it is what earlier rules left
+    type_name = schema.type or "object"
+    has_full_budget = budget[0] >= cel.BUDGET  # otherwise the object's budget runs out before the rule's own
     text = rule.message or f"failed rule: {rule.text}"
     try:
         if rule.program.run(values, budget) is True:
             return True
     except cel.CostError:
-        why = "call cost exceeds limit for rule" if own_limit else "validation failed due to running out of cost budget"
-        errors.invalid(path, shown, f"{why}, no further validation rules will be run: {rule.text}")
+        reason = (
+            "call cost exceeds limit for rule"
+            if has_full_budget
+            else "validation failed due to running out of cost budget"
+        )
+        errors.invalid(path, type_name, f"{reason}, no further validation rules will be run: {rule.text}")
         return False
     except cel.EvaluationError as error:
-        errors.invalid(path, shown, f"{error} evaluating rule: {rule.message or rule.text}")
+        errors.invalid(path, type_name, f"{error} evaluating rule: {rule.message or rule.text}")
         return True
     if rule.message_program is not None:
         try:
@@ -164,16 +168,16 @@ def _run(
             text = result.strip() if isinstance(result, str) and result.strip() and "\n" not in result else text
         except cel.EvaluationError:
             pass  # fall back to the rule's own message
-    where = at(path, rule.field_path) if rule.field_path else path
+    error_path = at(path, rule.field_path) if rule.field_path else path
     match rule.reason:
         case "FieldValueRequired":
-            errors.required(where, text)
+            errors.required(error_path, text)
         case "FieldValueForbidden":
-            errors.forbidden(where, text)
+            errors.forbidden(error_path, text)
         case "FieldValueDuplicate":
-            errors.duplicate(where, shown)
+            errors.duplicate(error_path, type_name)
         case _:
-            errors.invalid(where, shown, text)
+            errors.invalid(error_path, type_name, text)
     return True
 
 
@@ -185,35 +189,39 @@ def compile_rules(
     name: str = "object",
     root: bool = True,
     correlated: bool = True,
-    costed: bool = False,
+    estimate_cost: bool = False,
 ) -> Rules | None:
-    """Compile the rules of a structural schema; those that do not compile are reported. None: it has no rules.
+    """Compile a schema's rules, and add compilation errors to `errors`. Return None if the schema has no rules.
 
-    `costed`: their programs say what they may cost (`check_costs`).
+    With `estimate_cost`, each program gets the cost estimate that `check_costs` needs.
     """
     if not schema.has_rules:
         return None
     rules = Rules(schema)
     if schema.rules:
         compiler = _RuleCompiler(
-            schema, type_of(schema, name, root=root), errors, correlated, size_of(schema, root=root) if costed else None
+            schema,
+            type_of(schema, name, root=root),
+            errors,
+            correlated,
+            size_of(schema, root=root) if estimate_cost else None,
         )
         for index, raw in enumerate(schema.rules):
             rule = compiler.compile(raw, index, at(f"{path}.x-kubernetes-validations", index))
             if rule is not None:
                 rules.own.append(rule)
-    for property_name, place in schema.properties.items():
-        below = compile_rules(
-            place,
+    for property_name, child in schema.properties.items():
+        child_rules = compile_rules(
+            child,
             keyed(f"{path}.properties", property_name),
             errors,
             name=f"{name}.{property_name}",
             root=False,
             correlated=correlated,
-            costed=costed,
+            estimate_cost=estimate_cost,
         )
-        if below is not None:
-            rules.properties[property_name] = below
+        if child_rules is not None:
+            rules.properties[property_name] = child_rules
     if schema.items is not None:
         rules.items = compile_rules(
             schema.items,
@@ -222,7 +230,7 @@ def compile_rules(
             name=f"{name}.@idx",
             root=False,
             correlated=correlated and schema.list_type == "map",
-            costed=costed,
+            estimate_cost=estimate_cost,
         )
     if isinstance(schema.extra, StructuralSchema):
         rules.extra = compile_rules(
@@ -232,7 +240,7 @@ def compile_rules(
             name=f"{name}.@elem",
             root=False,
             correlated=correlated,
-            costed=costed,
+            estimate_cost=estimate_cost,
         )
     return rules
 
@@ -249,7 +257,7 @@ class _RuleCompiler:
 
     def compile(self, raw: dict[str, Any], index: int, path: str) -> Rule | None:
         text, message = str(raw.get("rule", "")), str(raw.get("message", "")).strip()
-        before = len(self.errors.causes)
+        error_count = len(self.errors.causes)
         if not text.strip():
             self.errors.required(f"{path}.rule", "rule is not specified")
             return None
@@ -272,7 +280,7 @@ class _RuleCompiler:
             message_program = self.program(
                 str(raw["messageExpression"]), variables, types.STRING, f"{path}.messageExpression"
             )
-        if program is None or len(self.errors.causes) > before:
+        if program is None or len(self.errors.causes) > error_count:
             return None
         uses_old_self = "oldSelf" in program.names
         if uses_old_self and not self.correlated:
@@ -313,21 +321,21 @@ class _RuleCompiler:
 
 def _field_path(text: str, schema: StructuralSchema, path: str, errors: ErrorList) -> str:
     """Check a rule's fieldPath, and return it as errors write it: `limits[cpu].max`."""
-    place: StructuralSchema | bool | None = schema
-    written = ""
-    for name in jsonpath.simple_path(text) or _bracketed(text) or ():
-        if not isinstance(place, StructuralSchema):
+    node: StructuralSchema | bool | None = schema
+    formatted = ""
+    for name in jsonpath.simple_path(text) or _split_bracketed_path(text) or ():
+        if not isinstance(node, StructuralSchema):
             break
-        written = at(written, name) if name in place.properties else keyed(written, name)
-        place = place.properties.get(name, place.extra)
-    if not written or not isinstance(place, StructuralSchema):
+        formatted = at(formatted, name) if name in node.properties else keyed(formatted, name)
+        node = node.properties.get(name, node.extra)
+    if not formatted or not isinstance(node, StructuralSchema):
         errors.invalid(path, text, "fieldPath must be a valid path to a field in the schema")
         return ""
-    return written
+    return formatted
 
 
-def _bracketed(text: str) -> list[str] | None:
-    out, rest = [], text
+def _split_bracketed_path(text: str) -> list[str] | None:
+    names, rest = [], text
     while rest:
         if rest.startswith("['") and "']" in rest:
             name, _, rest = rest[2:].partition("']")
@@ -336,5 +344,5 @@ def _bracketed(text: str) -> list[str] | None:
             name, rest = rest[1:end], rest[end:]
         else:
             return None
-        out.append(name)
-    return out
+        names.append(name)
+    return names

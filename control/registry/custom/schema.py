@@ -1,12 +1,10 @@
-"""Structural schemas: the trees by which custom resources are pruned, filled in and checked.
+"""Prunes and defaults custom resources according to their structural schema.
 
-A CRD's schema is OpenAPI v3 with a rule that makes it walkable (KEP 1979): each node declares its type once, outside of
-allOf, anyOf, oneOf and not, which may only narrow values. `StructuralSchema.of` reads one; `structural_problems` says
-where one breaks the rule.
+A CRD's OpenAPI v3 schema must be structural (KEP 1979): each node declares its type once, outside allOf, anyOf, oneOf
+and not, which may only restrict values. `structural_problems` checks this, and `StructuralSchema.of` builds the tree.
 
-Pruning drops what the schema does not know, defaulting fills in what is left out (and replaces a null where null is
-not allowed); both change a document in place and return whether they did, so that stored documents, which mostly need
-neither, can be handed on as bytes.
+Pruning drops unknown fields. Defaulting sets missing fields, and replaces a null in a non-nullable field. Both work in
+place and return whether they changed anything, so that an unchanged stored object can be served without re-encoding.
 """
 
 from __future__ import annotations
@@ -26,20 +24,20 @@ from control.registry.schemas import META, Field, Schema, published
 from steersman.errors import too_large
 
 Json = Mapping[str, Any]
-IMPLICIT: Final = frozenset(("apiVersion", "kind", "metadata"))  # of a resource, at its root or embedded
+IMPLICIT: Final = frozenset(("apiVersion", "kind", "metadata"))  # fields that every root or embedded resource has
 
 
-class _Filling:
-    """The defaults put into one document. A default is copied into every item of a list, so their size is counted."""
+class _AppliedDefaults:
+    """Tracks the defaults set in one document. Their total size is limited, because every list item gets a copy."""
 
     def __init__(self) -> None:
-        self.replaced: list[tuple[Any, str | int, bool]] = []  # holder, key, and whether a null was there
+        self.replaced: list[tuple[Any, str | int, bool]] = []  # parent, key, and whether the default replaced a null
         self._size = 0
 
-    def put(self, holder: Any, key: str | int, default: bytes) -> None:
+    def put(self, parent: Any, key: str | int, default: bytes) -> None:
         """Set a default value.
 
-        Raises ApiError 413 when the defaults no longer fit in an object, after taking all of them out again.
+        If the defaults exceed the object size limit, remove all of them and raise ApiError 413.
         """
         self._size += len(default) + (len(key) + len('"":') if isinstance(key, str) else 0)
         if self._size > DOCUMENT_LIMIT:
@@ -48,15 +46,15 @@ class _Filling:
                 f"after defaulting, the object is larger than {DOCUMENT_LIMIT} bytes: use fewer list items, or "
                 "smaller defaults in the CustomResourceDefinition"
             )
-        self.replaced.append((holder, key, isinstance(key, int) or key in holder))
-        holder[key] = msgspec.json.decode(default)
+        self.replaced.append((parent, key, isinstance(key, int) or key in parent))
+        parent[key] = msgspec.json.decode(default)
 
     def _undo(self) -> None:
-        for holder, key, was_null in reversed(self.replaced):
+        for parent, key, was_null in reversed(self.replaced):
             if was_null:
-                holder[key] = None
+                parent[key] = None
             else:
-                del holder[key]
+                del parent[key]
 
 
 @dataclass(eq=False)
@@ -65,7 +63,7 @@ class StructuralSchema:
 
     Attributes:
         raw: the node as the CRD has it.
-        extra: of maps the members' schema; True: any members.
+        extra: additionalProperties, the schema of a map's values. True allows any value.
     """
 
     raw: Json
@@ -80,9 +78,9 @@ class StructuralSchema:
         if depth > DEPTH_LIMIT:
             return schema
         schema.properties = {
-            name: StructuralSchema.of(inner, depth + 1)
-            for name, inner in (raw.get("properties") or {}).items()
-            if isinstance(inner, dict)
+            name: StructuralSchema.of(child, depth + 1)
+            for name, child in (raw.get("properties") or {}).items()
+            if isinstance(child, dict)
         }
         if isinstance(raw.get("items"), dict):
             schema.items = StructuralSchema.of(raw["items"], depth + 1)
@@ -98,7 +96,7 @@ class StructuralSchema:
         return str(self.raw.get("type", ""))
 
     @property
-    def preserves(self) -> bool:
+    def preserves_unknown(self) -> bool:
         return self.raw.get("x-kubernetes-preserve-unknown-fields") is True
 
     @property
@@ -125,8 +123,7 @@ class StructuralSchema:
     def rules(self) -> list[dict[str, Any]]:
         return list(self.raw.get("x-kubernetes-validations") or ())
 
-    def below(self) -> Iterator[StructuralSchema]:
-        """The node's direct children."""
+    def children(self) -> Iterator[StructuralSchema]:
         yield from self.properties.values()
         if self.items is not None:
             yield self.items
@@ -135,22 +132,24 @@ class StructuralSchema:
 
     @cached_property
     def has_defaults(self) -> bool:
-        """Whether anything here or below has a default."""
-        return "default" in self.raw or any(place.has_defaults for place in self.below())
+        """Whether this node or a descendant has a default."""
+        return "default" in self.raw or any(child.has_defaults for child in self.children())
 
     @cached_property
     def has_rules(self) -> bool:
-        """Whether anything here or below has CEL rules."""
-        return bool(self.rules) or any(place.has_rules for place in self.below())
+        """Whether this node or a descendant has CEL rules."""
+        return bool(self.rules) or any(child.has_rules for child in self.children())
 
     # --- pruning and defaulting ---
 
-    def prune(self, value: Any, path: str, unknown: list[str], *, root: bool = False, keep: bool = False) -> bool:
-        """Drop unknown fields, whose paths go to `unknown`, and nulls where none is allowed, in place.
+    def prune(
+        self, value: Any, path: str, unknown: list[str], *, root: bool = False, preserve_unknown: bool = False
+    ) -> bool:
+        """Drop unknown fields and disallowed nulls in place. Return whether anything was dropped.
 
-        `keep`: the enclosing list preserves unknown fields in its members. Returns whether anything was dropped.
+        The paths of unknown fields are added to `unknown`. `preserve_unknown` is inherited from an enclosing list.
         """
-        keep = keep or self.preserves
+        preserve_unknown = preserve_unknown or self.preserves_unknown
         changed = False
         if isinstance(value, dict):
             if self.embedded and not root:
@@ -158,20 +157,20 @@ class StructuralSchema:
             for name in list(value):
                 if name in IMPLICIT and (root or self.embedded):
                     continue
-                place = self.properties.get(name) or self.extra
-                if isinstance(place, StructuralSchema):
-                    if value[name] is None and not place.nullable and "default" not in place.raw:
+                child = self.properties.get(name) or self.extra
+                if isinstance(child, StructuralSchema):
+                    if value[name] is None and not child.nullable and "default" not in child.raw:
                         del value[name]
                         changed = True
                     else:
-                        changed |= place.prune(value[name], at(path, name), unknown)
-                elif place is None and not keep:
+                        changed |= child.prune(value[name], at(path, name), unknown)
+                elif child is None and not preserve_unknown:
                     unknown.append(at(path, name))
                     del value[name]
                     changed = True
         elif isinstance(value, list) and self.items is not None:
-            for index, inner in enumerate(value):
-                changed |= self.items.prune(inner, at(path, index), unknown, keep=keep)
+            for index, item in enumerate(value):
+                changed |= self.items.prune(item, at(path, index), unknown, preserve_unknown=preserve_unknown)
         return changed
 
     def fill(self, value: Any) -> bool:
@@ -182,51 +181,50 @@ class StructuralSchema:
         """
         if not self.has_defaults:
             return False
-        filling = _Filling()
-        self.fill_below(value, filling)
-        return bool(filling.replaced)
+        applied = _AppliedDefaults()
+        self.fill_below(value, applied)
+        return bool(applied.replaced)
 
-    def fill_below(self, value: Any, filling: _Filling) -> None:
+    def fill_below(self, value: Any, applied: _AppliedDefaults) -> None:
         """The recursive part of `fill`."""
         if isinstance(value, dict):
-            for name, place in self._with_defaults:
-                if "default" in place.raw and (name not in value or (value[name] is None and not place.nullable)):
-                    filling.put(value, name, place.encoded_default)
+            for name, child in self._with_defaults:
+                if "default" in child.raw and (name not in value or (value[name] is None and not child.nullable)):
+                    applied.put(value, name, child.encoded_default)
                 if name in value:
-                    place.fill_below(value[name], filling)
+                    child.fill_below(value[name], applied)
             if isinstance(self.extra, StructuralSchema):
-                self.extra.fill_members(value, value, filling)
+                self.extra.fill_members(value, value, applied)
         elif isinstance(value, list) and self.items is not None:
-            self.items.fill_members(value, range(len(value)), filling)
+            self.items.fill_members(value, range(len(value)), applied)
 
-    def fill_members(self, holder: Any, keys: Iterable[Any], filling: _Filling) -> None:
-        """Fill in the members of a list or map, whose schema this is."""
+    def fill_members(self, parent: Any, keys: Iterable[Any], applied: _AppliedDefaults) -> None:
+        """Set defaults in the items of a list or map. `self` is the items' schema."""
         for key in keys if self.has_defaults else ():
-            if holder[key] is None and "default" in self.raw and not self.nullable:
-                filling.put(holder, key, self.encoded_default)
-            self.fill_below(holder[key], filling)
+            if parent[key] is None and "default" in self.raw and not self.nullable:
+                applied.put(parent, key, self.encoded_default)
+            self.fill_below(parent[key], applied)
 
     @cached_property
     def _with_defaults(self) -> list[tuple[str, StructuralSchema]]:
-        return [(name, place) for name, place in self.properties.items() if place.has_defaults]
+        return [(name, child) for name, child in self.properties.items() if child.has_defaults]
 
     @cached_property
     def encoded_default(self) -> bytes:
         return msgspec.json.encode(self.raw["default"])
 
     def default_of(self, name: str) -> Any:
-        """What a field that is left out becomes; None: it has no default."""
-        place = self.properties.get(name)
-        if place is None or "default" not in place.raw:
+        """Return a property's default with nested defaults applied, or None if it has no default."""
+        child = self.properties.get(name)
+        if child is None or "default" not in child.raw:
             return None
-        holder: dict[str, Any] = {}
-        StructuralSchema({}, {name: place}).fill(holder)
-        return holder[name]
+        parent: dict[str, Any] = {}
+        StructuralSchema({}, {name: child}).fill(parent)
+        return parent[name]
 
-    # --- the tree that merging and ownership walk ---
+    # --- conversion for merging and managed fields ---
 
     def to_schema(self, definition: str = "") -> Schema:
-        """The node as a `Schema`."""
         if self.int_or_string:
             return Schema("int-or-string")
         if self.type == "array":
@@ -247,14 +245,16 @@ class StructuralSchema:
             atomic = self.raw.get("x-kubernetes-map-type") == "atomic"
             if isinstance(self.extra, StructuralSchema):
                 return Schema("map", item=self.extra.to_schema(), atomic=atomic)
-            fields = {name: Field(place.to_schema()) for name, place in self.properties.items()}
+            fields = {name: Field(child.to_schema()) for name, child in self.properties.items()}
             if definition or self.embedded:
                 fields |= {
                     "apiVersion": Field(Schema("string")),
                     "kind": Field(Schema("string")),
                     "metadata": Field(published().schema(META + "ObjectMeta")),
                 }
-            return Schema("object", definition, fields=fields, atomic=atomic, open=self.preserves or self.extra is True)
+            return Schema(
+                "object", definition, fields=fields, atomic=atomic, open=self.preserves_unknown or self.extra is True
+            )
         return (
             Schema(self.type)
             if self.type in ("string", "boolean", "integer", "number")

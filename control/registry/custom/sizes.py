@@ -1,7 +1,7 @@
 """How large the values of a schema node can be in a request, for estimating the cost of rules.
 
-Source: Kubernetes' SchemaDeclType (k8s.io/apiserver, cel/common/schemas.go). Where the schema sets no bound, the size of a
-request does: as many members, each as short as can be.
+Source: Kubernetes' SchemaDeclType (k8s.io/apiserver, cel/common/schemas.go). If the schema sets no bound, the estimate
+assumes that the largest allowed request is filled with the smallest possible items.
 """
 
 from __future__ import annotations
@@ -13,30 +13,32 @@ from typing import Final
 from control.cel import escaped, unescaped
 from control.registry.custom.schema import StructuralSchema
 
-REQUEST_BYTES: Final = 3 << 20  # what Kubernetes takes at most; ours is no larger
-CHARACTER_BYTES: Final = 4  # at most, of one character
+REQUEST_BYTES: Final = 3 << 20  # Kubernetes' request size limit; ours is no larger
+CHARACTER_BYTES: Final = 4  # the longest UTF-8 character
 # The minimum and maximum JSON size in bytes of strings with a known format.
 _FORMATS: Final = {"duration": (3, 32), "date": (12, 12), "date-time": (21, 32)}
-_LEAST: Final = {"string": 2, "boolean": 4, "integer": 1, "number": 1, "array": 2}
+_MIN_BYTES: Final = {"string": 2, "boolean": 4, "integer": 1, "number": 1, "array": 2}
 
 
 @lru_cache(1 << 14)
-def least(schema: StructuralSchema) -> int:
-    """The fewest bytes that a value takes."""
+def min_json_bytes(schema: StructuralSchema) -> int:
+    """Return the size of the shortest JSON value that matches a schema."""
     if schema.int_or_string:
         return 1
     if schema.type == "string":
         return _FORMATS.get(str(schema.raw.get("format")), (2, 0))[0]
     if schema.type != "object" or isinstance(schema.extra, StructuralSchema):
-        return _LEAST.get(schema.type, 2)
-    needed = [(name, schema.properties.get(name)) for name in schema.raw.get("required") or ()]
+        return _MIN_BYTES.get(schema.type, 2)
+    required = [(name, schema.properties.get(name)) for name in schema.raw.get("required") or ()]
     return 2 + sum(
-        len(name) + 4 + least(place) for name, place in needed if place is not None and "default" not in place.raw
+        len(name) + 4 + min_json_bytes(child)
+        for name, child in required
+        if child is not None and "default" not in child.raw
     )
 
 
-def most(schema: StructuralSchema) -> int:
-    """The most members or characters of a value; 0 for other types."""
+def max_size(schema: StructuralSchema) -> int:
+    """Return the maximum length of a string, list or map, or 0 for other types."""
     raw, format_name = schema.raw, str(schema.raw.get("format"))
     if schema.int_or_string or schema.type == "string":
         if format_name in _FORMATS and not schema.int_or_string:
@@ -47,38 +49,46 @@ def most(schema: StructuralSchema) -> int:
             return max(len(value) if isinstance(value, str) else 0 for value in raw["enum"])
         return REQUEST_BYTES - 2
     if schema.type == "array" and schema.items is not None:
-        return max(int(raw["maxItems"]), 0) if "maxItems" in raw else (REQUEST_BYTES - 2) // (least(schema.items) + 1)
+        return (
+            max(int(raw["maxItems"]), 0)
+            if "maxItems" in raw
+            else (REQUEST_BYTES - 2) // (min_json_bytes(schema.items) + 1)
+        )
     if schema.type == "object" and isinstance(schema.extra, StructuralSchema):
         if "maxProperties" in raw:
             return max(int(raw["maxProperties"]), 0)
-        return (REQUEST_BYTES - 2) // (least(schema.extra) + 6)
+        return (REQUEST_BYTES - 2) // (min_json_bytes(schema.extra) + 6)
     return 0
 
 
-_TEXT: Final = StructuralSchema({"type": "string"})
-_NAMES: Final = StructuralSchema({"type": "object"}, {"name": _TEXT, "generateName": _TEXT})
-_IMPLICIT: Final = {"apiVersion": _TEXT, "kind": _TEXT, "metadata": _NAMES}
+_STRING: Final = StructuralSchema({"type": "string"})
+_METADATA: Final = StructuralSchema({"type": "object"}, {"name": _STRING, "generateName": _STRING})
+_IMPLICIT: Final = {"apiVersion": _STRING, "kind": _STRING, "metadata": _METADATA}
 
 
 def size_of(schema: StructuralSchema, *, root: bool) -> Callable[[tuple[str, ...]], int | None]:
-    """A function that finds a value's size by its path, which begins with the variable's name."""
+    """Return a function that looks up a value's maximum size by its path, which begins with the variable's name."""
 
     def find(path: tuple[str, ...]) -> int | None:
-        place, whole = schema, root or schema.embedded
+        node, is_resource = schema, root or schema.embedded
         for name in path[1:]:
-            below: StructuralSchema | bool | None
+            child: StructuralSchema | bool | None
             if name in ("@items", "@values"):
-                below = place.items or place.extra
+                child = node.items or node.extra
             elif name == "@keys":
-                return 0 if isinstance(place.extra, StructuralSchema) else None  # as Kubernetes counts them
+                return 0 if isinstance(node.extra, StructuralSchema) else None  # as Kubernetes counts them
             else:
-                known = unescaped(name)
-                below = _IMPLICIT.get(known) if whole and known in _IMPLICIT else place.properties.get(known)
-                if escaped(known) is None:
-                    below = None
-            if not isinstance(below, StructuralSchema):
+                property_name = unescaped(name)
+                child = (
+                    _IMPLICIT.get(property_name)
+                    if is_resource and property_name in _IMPLICIT
+                    else node.properties.get(property_name)
+                )
+                if escaped(property_name) is None:
+                    child = None
+            if not isinstance(child, StructuralSchema):
                 return None
-            place, whole = below, below.embedded
-        return most(place)
+            node, is_resource = child, child.embedded
+        return max_size(node)
 
     return find

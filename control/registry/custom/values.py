@@ -1,8 +1,8 @@
 """Validates a custom object's values against its schema, with Kubernetes' messages.
 
-The messages are those of kube-openapi's validation ("spec.replicas in body should be less than or equal to 10"), the
-paths Kubernetes'. What an update leaves as it was is not checked again (validation ratcheting, KEP 4008): a schema that
-was tightened does not hold up changes elsewhere in objects that are older than it.
+The messages come from kube-openapi ("spec.replicas in body should be less than or equal to 10"). Values that an update
+leaves unchanged are not validated again (validation ratcheting, KEP 4008), so a stricter schema does not block
+unrelated changes to existing objects.
 """
 
 from __future__ import annotations
@@ -22,55 +22,55 @@ ABSENT: Final = object()  # there is no old value to compare with
 
 
 def validate(schema: StructuralSchema, value: Any, path: str, errors: ErrorList, old: Any = ABSENT) -> None:
-    """Check a value and all that is below it."""
+    """Validate a value recursively."""
     if old is not ABSENT and equal(value, old):
         return
     if not check(schema.raw, value, path, errors):
         return
     if isinstance(value, dict):
-        holder = old if isinstance(old, dict) else {}
-        for name, inner in value.items():
-            place = schema.properties.get(name) or schema.extra
-            if isinstance(place, StructuralSchema):
-                validate(place, inner, at(path, name), errors, holder.get(name, ABSENT))
+        old_fields = old if isinstance(old, dict) else {}
+        for name, item in value.items():
+            child = schema.properties.get(name) or schema.extra
+            if isinstance(child, StructuralSchema):
+                validate(child, item, at(path, name), errors, old_fields.get(name, ABSENT))
         if schema.embedded:
-            _embedded(value, path, errors)
+            _validate_embedded(value, path, errors)
     elif isinstance(value, list) and schema.items is not None:
-        _unique(schema, value, path, errors)
-        previous = _correlated(schema, old)
-        for index, inner in enumerate(value):
-            validate(schema.items, inner, at(path, index), errors, previous(index, inner))
+        _validate_unique(schema, value, path, errors)
+        find_old = _old_item_finder(schema, old)
+        for index, item in enumerate(value):
+            validate(schema.items, item, at(path, index), errors, find_old(index, item))
 
 
-def _correlated(schema: StructuralSchema, old: Any) -> Callable[[int, Any], Any]:
-    """A function that finds the old member for a new one, by the keys of a map-type list; other lists have no correlation."""
+def _old_item_finder(schema: StructuralSchema, old: Any) -> Callable[[int, Any], Any]:
+    """Return a function that finds a list item's old value. Only lists of type "map" can be correlated."""
     if schema.list_type != "map" or not isinstance(old, list):
         return lambda _index, _member: ABSENT
     keys = schema.list_keys
-    known = {_key(member, keys): member for member in old if isinstance(member, dict)}
-    return lambda _index, member: known.get(_key(member, keys), ABSENT)
+    old_by_key = {_key(member, keys): member for member in old if isinstance(member, dict)}
+    return lambda _index, member: old_by_key.get(_key(member, keys), ABSENT)
 
 
 def _key(member: Any, keys: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(repr(member.get(name)) for name in keys) if isinstance(member, dict) else ()
 
 
-def _unique(schema: StructuralSchema, value: list[Any], path: str, errors: ErrorList) -> None:
+def _validate_unique(schema: StructuralSchema, value: list[Any], path: str, errors: ErrorList) -> None:
     if schema.list_type not in ("set", "map"):
         return
     seen: set[str] = set()
     for index, member in enumerate(value):
         if schema.list_type == "map":
-            shown: Any = (
+            identity: Any = (
                 {name: member[name] for name in schema.list_keys if name in member}
                 if isinstance(member, dict)
                 else member
             )
         else:
-            shown = member
-        text = _canonical(shown)
+            identity = member
+        text = _canonical(identity)
         if text in seen:
-            errors.duplicate(at(path, index), shown)
+            errors.duplicate(at(path, index), identity)
         seen.add(text)
 
 
@@ -82,24 +82,24 @@ def _canonical(value: Any) -> str:
     return repr(float(value)) if isinstance(value, int | float) and not isinstance(value, bool) else repr(value)
 
 
-def _embedded(value: dict[str, Any], path: str, errors: ErrorList) -> None:
+def _validate_embedded(value: dict[str, Any], path: str, errors: ErrorList) -> None:
     for name in ("apiVersion", "kind"):
-        found = value.get(name)
-        if found is None or found == "":
+        field_value = value.get(name)
+        if field_value is None or field_value == "":
             errors.required(at(path, name), "must not be empty")
-        elif not isinstance(found, str):
-            errors.mistyped(at(path, name), found, "must be a string")
+        elif not isinstance(field_value, str):
+            errors.mistyped(at(path, name), field_value, "must be a string")
     meta = value.get("metadata")
     if meta is None:
         return
-    where = at(path, "metadata")
+    meta_path = at(path, "metadata")
     if not isinstance(meta, dict):
-        errors.mistyped(where, meta, "must be an object")
+        errors.mistyped(meta_path, meta, "must be an object")
         return
     if problem := metadata_problem(meta):
-        errors.invalid(where, meta, problem)
+        errors.invalid(meta_path, meta, problem)
         return
     if meta.get("name"):
-        errors.format(f"{where}.name", meta["name"], names.path_segment(meta["name"]))
-    metadata.validate_labels(meta.get("labels") or {}, f"{where}.labels", errors)
-    metadata.validate_annotations(meta.get("annotations") or {}, f"{where}.annotations", errors)
+        errors.format(f"{meta_path}.name", meta["name"], names.path_segment(meta["name"]))
+    metadata.validate_labels(meta.get("labels") or {}, f"{meta_path}.labels", errors)
+    metadata.validate_annotations(meta.get("annotations") or {}, f"{meta_path}.annotations", errors)

@@ -1,17 +1,17 @@
-"""Server-side apply (KEP-555): who owns which fields of an object, and how a configuration is merged into it.
+"""Server-side apply (KEP-555): tracks field ownership, and merges apply configurations into objects.
 
-    fieldset    sets of fields, in managedFields' own representation
-    schemas     how a kind's documents divide into fields
-    walks       comparing, merging and reducing documents
-    check       whether a configuration can be applied at all
+    fieldset    field sets in the FieldsV1 format
+    schemas     how a kind's documents divide into separately owned fields
+    walks       comparing and merging documents, and removing fields
+    check       validation of an apply configuration
     entries     the entries of metadata.managedFields
-    ownership   what updates and applies make of them
+    ownership   how updates and applies change these entries
 
-Everything is pure: the time and the manager's name come in with `FieldManager`.
-Conversion between a kind's versions, which may ask a webhook, comes in as functions.
+All functions are pure. `FieldManager` supplies the time and the manager's name. Version conversion, which may call a
+webhook, is passed in as functions.
 
-Ownership is computed before admission and before the kind's own preparation, as in Kubernetes: what plug-ins, allocators and
-the server add is nobody's.
+As in Kubernetes, ownership is computed before admission and before the kind's create or update logic. Fields that
+admission plug-ins, allocators and the server add therefore have no owner.
 """
 
 from control.registry.managedfields.check import errors, message_of

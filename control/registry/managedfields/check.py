@@ -1,7 +1,7 @@
-"""Whether a configuration can be applied: all its fields are known and of the right type, and lists' members can be told apart.
+"""Validates an apply configuration: fields must be known and correctly typed, and list keys must be unique.
 
-Kubernetes refuses here what other writes leave to fieldValidation: an unknown field cannot be given an owner, and
-of two members with the same key nobody could say which one is meant.
+As in Kubernetes, these are errors regardless of fieldValidation. An unknown field cannot have an owner, and a duplicate
+key is ambiguous.
 """
 
 from __future__ import annotations
@@ -27,77 +27,77 @@ _SCALARS: dict[str, tuple[str, tuple[type, ...]]] = {
 
 
 def errors(shape: Shape, config: dict[str, Any]) -> list[str]:
-    """What is wrong, each with its path, as `.spec.foo: field not declared in schema`; empty: nothing."""
-    found: list[str] = []
-    _object(shape, config, "", found, root=True)
-    return found[:PROBLEMS_MAX]
+    """Return a configuration's errors, such as `.spec.foo: field not declared in schema`."""
+    problems: list[str] = []
+    _check_object(shape, config, "", problems, root=True)
+    return problems[:PROBLEMS_MAX]
 
 
-def message_of(found: list[str]) -> str:
-    """The problems in one message."""
-    return found[0] if len(found) == 1 else "\n".join(["errors:", *(f"  {problem}" for problem in found)])
+def message_of(problems: list[str]) -> str:
+    """Join the problems into one message."""
+    return problems[0] if len(problems) == 1 else "\n".join(["errors:", *(f"  {problem}" for problem in problems)])
 
 
-def _value(shape: Shape, value: Any, path: str, found: list[str]) -> None:
-    if value is None or len(found) >= PROBLEMS_MAX:
+def _check_value(shape: Shape, value: Any, path: str, problems: list[str]) -> None:
+    if value is None or len(problems) >= PROBLEMS_MAX:
         return
     schema = shape.schema
     match schema.type:
         case "object":
-            _object(shape, value, path, found)
+            _check_object(shape, value, path, problems)
         case "map":
             if not isinstance(value, dict):
-                found.append(f"{path}: expected map, got {format_value(value)}")
+                problems.append(f"{path}: expected map, got {format_value(value)}")
             elif schema.item is not None:
-                for name, inner in value.items():
-                    _value(shape.item, inner, f"{path}.{name}", found)
+                for name, child in value.items():
+                    _check_value(shape.item, child, f"{path}.{name}", problems)
         case "array":
-            _list(shape, value, path, found)
+            _check_list(shape, value, path, problems)
         case _:
-            _scalar(schema, value, path, found)
+            _check_scalar(schema, value, path, problems)
 
 
-def _object(shape: Shape, value: Any, path: str, found: list[str], *, root: bool = False) -> None:
+def _check_object(shape: Shape, value: Any, path: str, problems: list[str], *, root: bool = False) -> None:
     if not isinstance(value, dict):
-        found.append(f"{path}: expected map, got {format_value(value)}")
+        problems.append(f"{path}: expected map, got {format_value(value)}")
         return
-    for name, inner in value.items():
+    for name, child in value.items():
         if root and name in ("apiVersion", "kind"):
             continue
         field = shape.schema.fields.get(name)
         if field is None:
             if not shape.schema.open:
-                found.append(f"{path}.{name}: field not declared in schema")
+                problems.append(f"{path}.{name}: field not declared in schema")
             continue
-        place = shape.places[name] if shape.kind == OBJECT else None
-        below = place.shape if place is not None else Shape(field.schema, by_value=False)
-        _value(below, inner, f"{path}.{name}", found)
+        field_shape = shape.fields[name] if shape.kind == OBJECT else None
+        child_shape = field_shape.shape if field_shape is not None else Shape(field.schema, is_go_struct=False)
+        _check_value(child_shape, child, f"{path}.{name}", problems)
 
 
-def _list(shape: Shape, value: Any, path: str, found: list[str]) -> None:
+def _check_list(shape: Shape, value: Any, path: str, problems: list[str]) -> None:
     if not isinstance(value, list):
-        found.append(f"{path}: expected list, got {format_value(value)}")
+        problems.append(f"{path}: expected list, got {format_value(value)}")
         return
     seen: set[str] = set()
     for index, member in enumerate(value):
-        where = f"{path}[{index}]"
+        item_path = f"{path}[{index}]"
         if shape.kind in (LIST, SET):
             try:
                 element = shape.element(member)
             except KeyMissingError as error:
-                found.append(f"{path}: element {index}: {error}")
+                problems.append(f"{path}: element {index}: {error}")
                 continue
-            where = path + format_element(element)
+            item_path = path + format_element(element)
             if element in seen:
-                found.append(f"{path}: duplicate entries for key {format_element(element)}")
+                problems.append(f"{path}: duplicate entries for key {format_element(element)}")
             seen.add(element)
-        _value(shape.item, member, where, found)
+        _check_value(shape.item, member, item_path, problems)
 
 
-def _scalar(schema: Schema, value: Any, path: str, found: list[str]) -> None:
+def _check_scalar(schema: Schema, value: Any, path: str, problems: list[str]) -> None:
     expected = _SCALARS.get(schema.type)
     if expected is None:
         return
-    title, types = expected
+    type_name, types = expected
     if not isinstance(value, types) or (isinstance(value, bool) and bool not in types):
-        found.append(f"{path}: expected {title}, got {format_value(value)}")
+        problems.append(f"{path}: expected {type_name}, got {format_value(value)}")

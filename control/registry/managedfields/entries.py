@@ -1,12 +1,11 @@
-"""metadata.managedFields: who last set which fields, as clients read and sometimes write it.
+"""Creates, validates, sorts and limits the entries of metadata.managedFields.
 
-An entry is kept as the decoded JSON it is: manager, operation (Apply, Update), apiVersion, time, fieldsType,
-fieldsV1, subresource. Two writes of one manager share an entry when operation and subresource are the same and, of
-updates, the version.
+An entry is plain decoded JSON: manager, operation (Apply or Update), apiVersion, time, fieldsType, fieldsV1 and
+subresource. Two writes share an entry if they have the same manager, operation and subresource. Updates must also have
+the same apiVersion.
 
-Entries that a client sends replace the stored ones if they can be read (kubectl rewrites them when an object moves from
-client-side to server-side apply); `[]` and `[{}]` mean "forget all". Entries that cannot be read are treated as if none
-had been sent.
+Valid entries that a client sends replace the stored entries. kubectl relies on this to migrate an object from
+client-side to server-side apply. `[]` and `[{}]` clear the entries. If any sent entry is invalid, all are ignored.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ Entry = dict[str, Any]
 APPLY, UPDATE = "Apply", "Update"
 BEFORE_FIRST_APPLY: Final = "before-first-apply"  # owns the fields that an object had before ownership was tracked
 ANCIENT_CHANGES: Final = "ancient-changes"
-UPDATERS_MAX: Final = 10  # entries of updates that an object keeps: Kubernetes' number; the oldest are merged
+UPDATERS_MAX: Final = 10  # Update entries per object, as in Kubernetes; beyond this, the oldest are merged
 MANAGER_MAX: Final = 128  # bytes of a manager's name
 
 
 class FieldManager(NamedTuple):
-    """A write, as far as ownership is concerned."""
+    """The manager of a write, and the other details that its managedFields entry records."""
 
     manager: str
     operation: str
@@ -42,40 +41,39 @@ class FieldManager(NamedTuple):
 
 
 def identity(entry: Entry) -> tuple[str, str, str, str]:
-    """What makes two entries the same one."""
+    """Return the key that identifies an entry."""
     operation = entry.get("operation", "")
     version = "" if operation == APPLY else entry.get("apiVersion", "")
     return entry.get("manager", ""), operation, version, entry.get("subresource", "")
 
 
-def new_entry(who: FieldManager, fields: Fields) -> Entry:
-    """A new entry."""
+def new_entry(writer: FieldManager, fields: Fields) -> Entry:
     entry: Entry = {
-        "manager": who.manager,
-        "operation": who.operation,
-        "apiVersion": who.api_version,
-        "time": who.time,
+        "manager": writer.manager,
+        "operation": writer.operation,
+        "apiVersion": writer.api_version,
+        "time": writer.time,
         "fieldsType": "FieldsV1",
         "fieldsV1": fieldset.ordered(fields),
     }
-    if who.subresource:
-        entry["subresource"] = who.subresource
+    if writer.subresource:
+        entry["subresource"] = writer.subresource
     return entry
 
 
-def initial_entries(present: list[Entry], given: Any) -> list[Entry]:
-    """The entries that a write starts from: those of its document if it has any, else the stored ones."""
-    if given is None or given == present:
-        return present
-    if given in ([], [{}]):
+def initial_entries(stored: list[Entry], sent: Any) -> list[Entry]:
+    """Return the entries that a write starts from: those that the client sent if they are valid, else the stored ones."""
+    if sent is None or sent == stored:
+        return stored
+    if sent in ([], [{}]):
         return []
-    if any(problem_of(entry) is not None for entry in given):
-        return present
-    return [{**entry, "fieldsV1": fieldset.without_unknown_elements(entry.get("fieldsV1") or {})} for entry in given]
+    if any(problem_of(entry) is not None for entry in sent):
+        return stored
+    return [{**entry, "fieldsV1": fieldset.without_unknown_elements(entry.get("fieldsV1") or {})} for entry in sent]
 
 
 def problem_of(entry: Any) -> str | None:
-    """What makes an entry unreadable."""
+    """Return why an entry is invalid, or None."""
     if not isinstance(entry, dict):
         return "an entry must be an object"
     if entry.get("operation") not in (APPLY, UPDATE):
@@ -88,63 +86,63 @@ def problem_of(entry: Any) -> str | None:
 
 
 def ordered(entries: list[Entry]) -> list[Entry]:
-    """As Kubernetes shows them: appliers first, then by time and name."""
+    """Sort entries as Kubernetes does: Apply before Update, then by time and manager."""
     return sorted(
         entries,
-        key=lambda e: (
-            e["operation"],
-            e.get("time", ""),
-            e.get("manager", ""),
-            e.get("apiVersion", ""),
-            e.get("subresource", ""),
+        key=lambda entry: (
+            entry["operation"],
+            entry.get("time", ""),
+            entry.get("manager", ""),
+            entry.get("apiVersion", ""),
+            entry.get("subresource", ""),
         ),
     )
 
 
 def capped(entries: list[Entry]) -> list[Entry]:
-    """The entries with the oldest updaters of a version merged until there are few enough."""
+    """Merge each version's oldest Update entries into "ancient-changes", to bring their number down to UPDATERS_MAX."""
     updaters = [entry for entry in entries if entry["operation"] == UPDATE]
     excess = len(updaters) - UPDATERS_MAX
     if excess <= 0:
         return entries
-    updaters.sort(key=lambda e: (e.get("time", ""), identity(e)))
-    first: dict[str, Entry] = {}
+    updaters.sort(key=lambda entry: (entry.get("time", ""), identity(entry)))
+    oldest: dict[str, Entry] = {}
     buckets: dict[str, Entry] = {}
-    gone: list[Entry] = []
+    merged_entries: list[Entry] = []
     for entry in updaters:
         if excess <= 0:
             break
         version = entry["apiVersion"]
-        if version not in first:
-            first[version] = entry
+        if version not in oldest:
+            oldest[version] = entry
             continue
         bucket = buckets.get(version)
         if bucket is None:
-            gone.append(first[version])
-            bucket = {**first[version], "manager": ANCIENT_CHANGES}
+            merged_entries.append(oldest[version])
+            bucket = {**oldest[version], "manager": ANCIENT_CHANGES}
             bucket.pop("subresource", None)
         fields = fieldset.union(bucket["fieldsV1"], entry["fieldsV1"])
         buckets[version] = {**bucket, "fieldsV1": fields, "time": entry.get("time", "")}
-        gone.append(entry)
+        merged_entries.append(entry)
         excess -= 1
-    kept = [entry for entry in entries if all(entry is not lost for lost in gone)]
-    return [*kept, *buckets.values()]
+    remaining = [entry for entry in entries if all(entry is not merged for merged in merged_entries)]
+    return [*remaining, *buckets.values()]
 
 
 def same_but_time(left: list[Entry], right: list[Entry]) -> bool:
     """Whether only times differ; such a write is a no-op."""
     if len(left) != len(right):
         return False
-    found = {identity(entry): entry for entry in right}
+    by_identity = {identity(entry): entry for entry in right}
     for entry in left:
-        other = found.get(identity(entry))
+        other = by_identity.get(identity(entry))
         if other is None or {**entry, "time": ""} != {**other, "time": ""}:
             return False
     return True
 
 
 def manager_problem(name: str) -> str | None:
-    """What is wrong with a manager's name."""
+    """Return why a manager's name is invalid, or None."""
     if len(name.encode()) > MANAGER_MAX:
         return f"may not be more than {MANAGER_MAX} bytes"
     if not name.isprintable():
@@ -153,8 +151,8 @@ def manager_problem(name: str) -> str | None:
 
 
 @lru_cache(1024)  # a client names itself the same way each time
-def manager_of(client: str, otherwise: str) -> str:
-    """The manager of a request that names none: what its client's name begins with, up to the slash."""
+def manager_of(client: str, default: str) -> str:
+    """Return the default field manager for a request: the client's user agent up to the first slash."""
     shortened = client.partition("/")[0]
-    name = "".join(character for character in shortened if character.isprintable()) or otherwise
+    name = "".join(character for character in shortened if character.isprintable()) or default
     return name.encode()[:MANAGER_MAX].decode(errors="ignore")

@@ -1,21 +1,19 @@
 """Sets of fields, in the representation that managedFields uses (FieldsV1).
 
-A set is the decoded JSON itself, so that reading, writing and keeping one costs nothing beyond the document it is in. A node maps
-path elements to nodes:
+A set is the decoded JSON itself, so it needs no conversion or extra memory. It is a tree in which each node maps path
+elements to child nodes:
 
     f:NAME      a field of an object, or a map's key
-    k:{…}       a list's member, by the values of its keys (compact JSON, keys sorted)
-    v:VALUE     a member of a set, by its value (JSON)
-    i:INDEX     a list's member by its index (older writers)
-    .           the node itself, where it has members below it too
+    k:{…}       a list item, identified by its keys (compact JSON, keys sorted)
+    v:VALUE     an item of a set, identified by its value (JSON)
+    i:INDEX     a list item, identified by its index (older writers)
+    .           marks a node that has children and is also a member itself
 
-An empty node is a member without anything below: `{}` under a key says "this is in the set". At the top `{}` is the empty
-set, for nobody owns "the whole object". A node is never empty in any other sense: the functions below leave an element out
-rather than keep it with nothing in it.
+An empty child node is a leaf: its path is a member of the set. An empty root is the empty set, because the whole object
+cannot be owned. The functions below therefore drop an element that has no members left, instead of leaving it empty.
 
-Nodes are shared between sets and never changed in place. What is kept has its elements in alphabetical order
-(`ordered`), as Kubernetes writes them: programs compare objects, also those that went through a map of Go's, which
-sorts.
+Sets share nodes, so a node is never modified. Stored sets have their elements sorted (`ordered`), as in Kubernetes,
+because clients compare objects with copies that Go's encoder has sorted.
 """
 
 from __future__ import annotations
@@ -25,140 +23,138 @@ from typing import Any, Final
 
 import msgspec
 
-Fields = dict[str, Any]  # of node to node, all the way down
+Fields = dict[str, Any]  # maps path elements to child nodes, recursively
 
 SELF: Final = "."
-LEAF: Final[Fields] = {}  # shared: nobody changes nodes
-_KINDS: Final = ("f:", "k:", "v:", "i:")
+LEAF: Final[Fields] = {}  # safe to share, because nodes are never modified
+_ELEMENT_PREFIXES: Final = ("f:", "k:", "v:", "i:")
 
 _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 _decode = msgspec.json.Decoder().decode
 
 
 def union(left: Fields, right: Fields) -> Fields:
-    """All that is in either set."""
     if not left or not right:
         return left or right
     return _union(left, right)
 
 
 def ordered(fields: Fields) -> Fields:
-    """The same set, its elements in order."""
-    return _decode(_encode_sorted(fields)) if fields else fields  # a walk, but in C
+    """Return the set with the elements of every node sorted."""
+    return _decode(_encode_sorted(fields)) if fields else fields  # msgspec does the recursion in C
 
 
 def _union(left: Fields, right: Fields) -> Fields:
-    """Of two that are in order."""
+    """Merge two sorted nodes into a sorted node."""
     result = dict(left)
-    for element, below in right.items():
-        present = result.get(element)
-        if present is None:
-            result[element] = below
-        elif present != below:
-            if not present:
-                result[element] = below if SELF in below else {SELF: LEAF, **below}
-            elif not below:
-                result[element] = present if SELF in present else {SELF: LEAF, **present}
+    for element, child in right.items():
+        existing = result.get(element)
+        if existing is None:
+            result[element] = child
+        elif existing != child:
+            if not existing:
+                result[element] = child if SELF in child else {SELF: LEAF, **child}
+            elif not child:
+                result[element] = existing if SELF in existing else {SELF: LEAF, **existing}
             else:
-                result[element] = _union(present, below)
+                result[element] = _union(existing, child)
     return dict(sorted(result.items())) if len(result) > len(left) else result
 
 
 def difference(left: Fields, right: Fields) -> Fields:
-    """What is in `left` and not in `right`. A member of `right` does not take what is below it with it."""
+    """Return the members of `left` that are not in `right`. Descendants of a removed member stay."""
     if not left or not right:
         return left
     return _node_difference(left, right) or LEAF
 
 
 def _node_difference(left: Fields, right: Fields) -> Fields | None:
-    """Of two nodes with something below; None: nothing is left."""
+    """Subtract one non-leaf node from another. Return None if nothing remains."""
     result: Fields = {}
-    for element, below in left.items():
+    for element, child in left.items():
         other = right.get(element)
         if other is None:
-            result[element] = below
+            result[element] = child
         elif element == SELF:
             continue
-        elif not below:
+        elif not child:
             if other and SELF not in other:
-                result[element] = below
+                result[element] = child
         elif not other:
-            rest = {key: value for key, value in below.items() if key != SELF}
+            rest = {key: value for key, value in child.items() if key != SELF}
             if rest:
                 result[element] = rest
-        elif (kept := _node_difference(below, other)) is not None:
-            result[element] = kept
+        elif (subset := _node_difference(child, other)) is not None:
+            result[element] = subset
     if not result:
         return None
     return LEAF if len(result) == 1 and SELF in result else result
 
 
 def without(left: Fields, right: Fields) -> Fields:
-    """What is in `left` and neither in `right` nor below a member of it."""
+    """Return `left` without the members of `right` and their descendants."""
     result: Fields = {}
-    for element, below in left.items():
+    for element, child in left.items():
         other = right.get(element)
         if other is None:
-            result[element] = below
+            result[element] = child
         elif element == SELF or not other or SELF in other:
             continue
-        elif not below:
-            result[element] = below
-        elif kept := without(below, other):
-            result[element] = LEAF if kept.keys() == {SELF} else kept
+        elif not child:
+            result[element] = child
+        elif subset := without(child, other):
+            result[element] = LEAF if subset.keys() == {SELF} else subset
     return result
 
 
 def within(left: Fields, right: Fields) -> Fields:
-    """What of `left` is a member of `right` or below one: the complement of `without`."""
+    """Return the members of `left` that are members of `right` or their descendants: the complement of `without`."""
     result: Fields = {}
-    for element, below in left.items():
+    for element, child in left.items():
         other = right.get(element)
         if other is None:
             continue
         if element == SELF or not other or SELF in other:
-            result[element] = below
-        elif below and (kept := within(below, other)):
-            result[element] = kept
+            result[element] = child
+        elif child and (subset := within(child, other)):
+            result[element] = subset
     return result
 
 
 def intersection(left: Fields, right: Fields) -> Fields:
-    """What is in both sets."""
     result: Fields = {}
-    for element, below in left.items():
+    for element, child in left.items():
         other = right.get(element)
         if other is None:
             continue
-        if below == other:
-            result[element] = below
-        elif not below:
+        if child == other:
+            result[element] = child
+        elif not child:
             if SELF in other:
-                result[element] = below
+                result[element] = child
         elif not other:
-            if SELF in below:
+            if SELF in child:
                 result[element] = LEAF
-        elif kept := intersection(below, other):
-            result[element] = LEAF if kept.keys() == {SELF} else kept
+        elif subset := intersection(child, other):
+            result[element] = LEAF if subset.keys() == {SELF} else subset
     return result
 
 
 def covers(left: Fields, right: Fields) -> bool:
     """Whether all of `right` is in `left`."""
-    for element, below in right.items():
-        mine = left.get(element)
-        if mine is None:
+    for element, child in right.items():
+        left_child = left.get(element)
+        if left_child is None:
             return False
-        if mine is below or mine == below:
+        if left_child is child or left_child == child:
             continue
-        if not below:
-            if SELF not in mine:
+        if not child:
+            if SELF not in left_child:
                 return False
-        elif not mine:
-            if below.keys() != {SELF}:
+        elif not left_child:
+            if child.keys() != {SELF}:
                 return False
-        elif not covers(mine, below):
+        elif not covers(left_child, child):
             return False
     return True
 
@@ -166,15 +162,15 @@ def covers(left: Fields, right: Fields) -> bool:
 def has(fields: Fields, *path: str) -> bool:
     """Whether a path is a member."""
     for element in path:
-        below = fields.get(element)
-        if below is None:
+        child = fields.get(element)
+        if child is None:
             return False
-        fields = below
+        fields = child
     return not fields or SELF in fields
 
 
 def only(*path: str) -> Fields:
-    """The set of one path."""
+    """Return the set that contains only this path."""
     node = LEAF
     for element in reversed(path):
         node = {element: node}
@@ -182,18 +178,18 @@ def only(*path: str) -> Fields:
 
 
 def paths(fields: Fields, prefix: str = "") -> Iterator[str]:
-    """The members as messages name them: `.spec.containers[name="main"].image`; a node before what is below it."""
-    here = [(element, below) for element, below in fields.items() if element != SELF]
-    for element, below in sorted(here):
-        if not below or SELF in below:
+    """Yield the members' paths for messages, parents first: `.spec.containers[name="main"].image`."""
+    children = [(element, child) for element, child in fields.items() if element != SELF]
+    for element, child in sorted(children):
+        if not child or SELF in child:
             yield prefix + format_element(element)
-    for element, below in sorted(here):
-        if below:
-            yield from paths(below, prefix + format_element(element))
+    for element, child in sorted(children):
+        if child:
+            yield from paths(child, prefix + format_element(element))
 
 
 def format_element(element: str) -> str:
-    """A path element as messages name it."""
+    """Format a path element for a message."""
     kind, rest = element[:2], element[2:]
     match kind:
         case "f:":
@@ -207,10 +203,10 @@ def format_element(element: str) -> str:
 
 
 def problem_of(fields: Any) -> str | None:
-    """Why a decoded value is not a valid field set. Elements of an unknown kind come from a later version and are allowed."""
+    """Return why a value is not a valid field set, or None. Unknown element types are allowed, for later versions."""
     if not isinstance(fields, dict):
         return "it must be an object"
-    for element, below in fields.items():
+    for element, child in fields.items():
         if element == SELF:
             continue
         if element[:2] in ("k:", "v:"):
@@ -220,18 +216,18 @@ def problem_of(fields: Any) -> str | None:
                 return f"{element}: {error}"
             if element[0] == "k" and not isinstance(value, dict):
                 return f"{element}: the keys must be an object"
-        if (why := problem_of(below)) is not None:
-            return f"{element}: {why}"
+        if (problem := problem_of(child)) is not None:
+            return f"{element}: {problem}"
     return None
 
 
 def without_unknown_elements(fields: Fields) -> Fields:
-    """Without elements of a kind that this version does not know, and normalized as the module's docstring describes."""
+    """Drop elements of unknown types, and turn a node that contains only "." into a leaf."""
     result: Fields = {}
-    for element, below in fields.items():
+    for element, child in fields.items():
         if element == SELF:
             result[SELF] = LEAF
-        elif element[:2] in _KINDS:
-            inner = without_unknown_elements(below)
-            result[element] = LEAF if inner.keys() == {SELF} else inner
+        elif element[:2] in _ELEMENT_PREFIXES:
+            cleaned = without_unknown_elements(child)
+            result[element] = LEAF if cleaned.keys() == {SELF} else cleaned
     return result

@@ -1,16 +1,15 @@
-"""How a write changes who owns what: updates, which own what they changed, and server-side apply, which owns what it
-specifies.
+"""Computes how a write changes field ownership.
 
-Update (every write but apply): fields that the write changed or added are its manager's and nobody else's; fields that it
-removed are nobody's. Objects whose ownership is not tracked (they predate tracking, or it was reset) stay so until the
-first apply; then `before-first-apply` owns all their fields.
+Update (any write other than apply): the manager becomes the only owner of the fields that it changed or added. Removed
+fields lose their owners. An object without managedFields, because it predates them or they were cleared, stays
+untracked until its first apply. `before-first-apply` then owns its existing fields.
 
-Apply: the configuration is laid over the object; what the same manager applied before but now omits is removed, unless
-somebody else owns it; where the result differs from the object in somebody else's fields, that is a conflict, unless
-forced. Fields with equal values are shared.
+Apply: the configuration is merged into the object. Fields that the manager applied before and now omits are removed,
+unless another manager owns them. Changing another manager's field is a conflict, unless the apply is forced. Managers
+that apply the same value share ownership.
 
-Managers may have written at other versions of the kind; both documents are then converted, and their fields compared, in that
-version (`Convert`). A version that is not served any more has no owners.
+For an entry of another API version, both documents are converted to that version and compared there (`Version`).
+Entries of a version that is no longer served are dropped.
 """
 
 from __future__ import annotations
@@ -30,19 +29,19 @@ from steersman.changes import LAST_APPLIED
 from steersman.errors import ApiError, Cause
 
 Document = dict[str, Any]
-KUBECTL: Final = "kubectl"  # the manager whose client-side and server-side applies are one person's
+KUBECTL: Final = "kubectl"  # this manager does not conflict with its own earlier client-side applies
 
 _STATUS: Final = fieldset.only("f:status")
 
 
 @cache
-def _by_status(metadata: tuple[str, ...]) -> Fields:
-    """What a status update can change."""
+def _status_fields(metadata: tuple[str, ...]) -> Fields:
+    """Return the fields that a status update can change."""
     return reduce(fieldset.union, (fieldset.only("f:metadata", f"f:{name}") for name in metadata), _STATUS)
 
 
 class Version(NamedTuple):
-    """A kind at one version: how its documents divide into fields, and one document's representation in it."""
+    """Another version of a kind: its shape, and a function that converts documents to it."""
 
     shape: Shape
     convert: Callable[[Document], Awaitable[Document]]  # from the version of the request
@@ -53,11 +52,11 @@ class Kind:
     """The kind that is written, at the version of the request.
 
     Attributes:
-        api_version, shape: the version's name and how its documents divide.
-        others: the kind's other versions that are served and have owners.
-        back: a document of another version in the request's.
-        has_status: whether status has its own subresource: then status can only be owned through it.
-        status_metadata: the parts of metadata that this subresource can change, too.
+        api_version, shape: the version's name and shape.
+        others: the other served versions that have managedFields entries.
+        back: converts a document from another version to the request's version.
+        has_status: whether the kind has a status subresource. If so, only writes to it can own status fields.
+        status_metadata: the metadata fields that the status subresource can also change.
     """
 
     api_version: str
@@ -68,114 +67,119 @@ class Kind:
     back: Callable[[Document, str], Awaitable[Document]] | None = None
 
     def writable(self, fields: Fields, subresource: str) -> Fields:
-        """Without what a write through this subresource cannot change."""
+        """Return the subset of `fields` that a write to this subresource can change."""
         if subresource == "status":
-            return fieldset.within(fields, _by_status(self.status_metadata))
+            return fieldset.within(fields, _status_fields(self.status_metadata))
         return fieldset.without(fields, _STATUS) if self.has_status else fields
 
 
 Difference = tuple[Fields, Fields]  # changed or added, removed
 
 
-def created(kind: Kind, document: Document, who: FieldManager) -> list[Entry]:
-    """The entries of an object that is created, without apply, as `document` (decoded, with defaults)."""
+def created(kind: Kind, document: Document, writer: FieldManager) -> list[Entry]:
+    """Return the entries for an object that is created without apply. `document` already has its defaults."""
     fields = kind.writable(walks.added(kind.shape, document), "")
-    return [managers.new_entry(who, fields)] if fields else []
+    return [managers.new_entry(writer, fields)] if fields else []
 
 
 def updated(
     kind: Kind,
     old: Document,
     document: Document,
-    who: FieldManager,
-    elsewhere: Mapping[str, Difference | None] | None = None,
+    writer: FieldManager,
+    other_versions: Mapping[str, Difference | None] | None = None,
 ) -> list[Entry]:
-    """The entries after an update from `old` to `document`; each document brings those it came with.
+    """Return the entries after an update from `old` to `document`. Both may contain managedFields.
 
-    `elsewhere` has the difference in each other version that has owners (None: not served any more).
+    `other_versions` is the result of `differences`.
     """
     stored: list[Entry] = old["metadata"].get("managedFields", [])
-    present = stored
-    if not who.subresource:
-        present = managers.initial_entries(stored, document["metadata"].get("managedFields"))
-    if not present:
+    entries = stored
+    if not writer.subresource:
+        entries = managers.initial_entries(stored, document["metadata"].get("managedFields"))
+    if not entries:
         return []
     changed, removed = walks.compared(kind.shape, old, document)
-    changed, removed = kind.writable(changed, who.subresource), kind.writable(removed, who.subresource)
-    if not changed and not removed and not elsewhere:
-        return present
-    return managers.ordered(managers.capped(_taken(kind, present, (changed, removed), who, elsewhere)))
+    changed, removed = kind.writable(changed, writer.subresource), kind.writable(removed, writer.subresource)
+    if not changed and not removed and not other_versions:
+        return entries
+    return managers.ordered(
+        managers.capped(_transfer_ownership(kind, entries, (changed, removed), writer, other_versions))
+    )
 
 
-def _taken(
+def _transfer_ownership(
     kind: Kind,
-    present: Sequence[Entry],
+    entries: Sequence[Entry],
     difference: Difference,
-    who: FieldManager,
-    elsewhere: Mapping[str, Difference | None] | None,
+    writer: FieldManager,
+    other_versions: Mapping[str, Difference | None] | None,
 ) -> list[Entry]:
-    """The entries after an update has taken over the fields that it changed."""
+    """Return the entries after an update has taken over the fields that it changed."""
     changed, removed = difference
     result: list[Entry] = []
-    mine = who.identity
-    found = False
-    for entry in present:
+    writer_identity = writer.identity
+    has_entry = False
+    for entry in entries:
         fields: Fields = entry["fieldsV1"]
-        if identity(entry) == mine:
-            found = True
-            kept = fieldset.difference(fields, removed)
+        if identity(entry) == writer_identity:
+            has_entry = True
+            owned = fieldset.difference(fields, removed)
             if changed:
-                kept = kept if fieldset.covers(kept, changed) else fieldset.union(kept, fieldset.ordered(changed))
-                entry = {**entry, "time": who.time, "fieldsV1": kept}
-            elif kept != fields:
-                entry = {**entry, "fieldsV1": kept}
-            if kept:
+                owned = owned if fieldset.covers(owned, changed) else fieldset.union(owned, fieldset.ordered(changed))
+                entry = {**entry, "time": writer.time, "fieldsV1": owned}
+            elif owned != fields:
+                entry = {**entry, "fieldsV1": owned}
+            if owned:
                 result.append(entry)
             continue
-        here = _difference_for(kind, entry, difference, elsewhere or {})
-        if here is None:
-            continue  # nobody can write at that version any more
-        if fields.keys().isdisjoint(here[0]) and fields.keys().isdisjoint(here[1]):
-            result.append(entry)  # the owners of a spec, when a status changes
+        entry_diff = _difference_for(kind, entry, difference, other_versions or {})
+        if entry_diff is None:
+            continue  # the entry's version is no longer served
+        if fields.keys().isdisjoint(entry_diff[0]) and fields.keys().isdisjoint(entry_diff[1]):
+            result.append(entry)  # fast path, such as for the spec's owners on a status update
             continue
-        kept = fieldset.difference(fieldset.difference(fields, here[0]), here[1])
-        if kept:
-            result.append(entry if kept == fields else {**entry, "fieldsV1": kept})
-    if changed and not found:
-        result.append(managers.new_entry(who, changed))
+        owned = fieldset.difference(fieldset.difference(fields, entry_diff[0]), entry_diff[1])
+        if owned:
+            result.append(entry if owned == fields else {**entry, "fieldsV1": owned})
+    if changed and not has_entry:
+        result.append(managers.new_entry(writer, changed))
     return result
 
 
 def _difference_for(
-    kind: Kind, entry: Entry, difference: Difference, elsewhere: Mapping[str, Difference | None]
+    kind: Kind, entry: Entry, difference: Difference, other_versions: Mapping[str, Difference | None]
 ) -> Difference | None:
-    """The difference in the version that an entry's fields belong to."""
+    """Return the difference in the version that an entry's fields belong to."""
     version = entry["apiVersion"]
-    return difference if version == kind.api_version else elsewhere.get(version)
+    return difference if version == kind.api_version else other_versions.get(version)
 
 
 async def differences(kind: Kind, old: Document, document: Document, subresource: str) -> dict[str, Difference | None]:
-    """How two documents differ in the other versions that have owners. Empty for almost all objects."""
-    found: dict[str, Difference | None] = {}
+    """Compare two documents in each other version that has entries. Almost all objects have no such version.
+
+    A version that is no longer served maps to None.
+    """
+    by_version: dict[str, Difference | None] = {}
     for version in versions_of(old, document, kind.api_version):
         other = (kind.others or {}).get(version)
         if other is None:
-            found[version] = None
+            by_version[version] = None
             continue
         before, after = await other.convert(old), await other.convert(document)
         changed, removed = walks.compared(other.shape, before, after)
-        found[version] = kind.writable(changed, subresource), kind.writable(removed, subresource)
-    return found
+        by_version[version] = kind.writable(changed, subresource), kind.writable(removed, subresource)
+    return by_version
 
 
-def versions_of(old: Document, document: Document, own: str) -> set[str]:
-    """The other versions at which somebody owns fields."""
+def versions_of(old: Document, document: Document, request_version: str) -> set[str]:
+    """Return the API versions in both documents' managedFields, except for the request's version."""
     entries = (*old["metadata"].get("managedFields", ()), *document["metadata"].get("managedFields", ()))
-    return {entry.get("apiVersion", "") for entry in entries if isinstance(entry, dict)} - {own, ""}
+    return {entry.get("apiVersion", "") for entry in entries if isinstance(entry, dict)} - {request_version, ""}
 
 
 class Applied(NamedTuple):
-    """What applying makes of an object: its document, before defaults and validation, and its entries."""
+    """The result of an apply: the document before defaulting and validation, and its managedFields entries."""
 
     document: Document
     entries: list[Entry]
@@ -186,35 +190,34 @@ class _Conflict(NamedTuple):
     path: str
 
 
-async def applied(kind: Kind, live: Document, config: Document, who: FieldManager, *, force: bool) -> Applied:
+async def applied(kind: Kind, live: Document, config: Document, writer: FieldManager, *, force: bool) -> Applied:
     """Apply a configuration to an object.
 
-    `live` is the object (of one that is to be made: its apiVersion, kind and empty metadata); `config` is checked
-    (`check.errors`) and in canonical spelling, without defaults.
+    If the object does not exist yet, `live` has only apiVersion, kind and empty metadata. `config` must be validated
+    (`check.errors`) and normalized, but not defaulted.
 
     Raises:
-        ApiError: 409, fields are somebody else's and the configuration has other values for them; 400, a list's member
-            has no key.
+        ApiError: 409, the configuration changes another manager's fields; 400, a list item has no key.
     """
     stored: list[Entry] = live["metadata"].get("managedFields", [])
     body = _without_entries(live)
     config = _without_entries(config)
     if not stored and body["metadata"].get("uid"):
-        earlier = FieldManager(BEFORE_FIRST_APPLY, UPDATE, kind.api_version, "", who.time)
+        earlier = FieldManager(BEFORE_FIRST_APPLY, UPDATE, kind.api_version, "", writer.time)
         stored = created(kind, body, earlier)
     try:
-        outcome = await _apply(kind, body, config, stored, who)
+        outcome = await _apply(kind, body, config, stored, writer)
     except KeyMissingError as error:
         raise ApiError("BadRequest", f"failed to apply: {error}") from None
     if outcome.conflicts and not force:
-        left = _unexpected(kind, body, outcome.conflicts, who)
-        if left:
-            raise conflict(left)
+        conflicts = _without_client_side_conflicts(kind, body, outcome.conflicts, writer)
+        if conflicts:
+            raise conflict(conflicts)
     result = managers.ordered(outcome.entries)
     document = outcome.document
     if managers.same_but_time(result, stored) and document == body:
         result = stored
-    if who.manager == KUBECTL:
+    if writer.manager == KUBECTL:
         _update_last_applied(document, config)
     return Applied(document, result)
 
@@ -225,72 +228,76 @@ class _Outcome(NamedTuple):
     conflicts: list[_Conflict]
 
 
-async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entry], who: FieldManager) -> _Outcome:
-    applied = kind.writable(walks.owned(kind.shape, config), who.subresource)
-    last = next((entry for entry in stored if identity(entry) == who.identity), None)
+async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entry], writer: FieldManager) -> _Outcome:
+    applied = kind.writable(walks.owned(kind.shape, config), writer.subresource)
+    last = next((entry for entry in stored if identity(entry) == writer.identity), None)
     others = [entry for entry in stored if entry is not last]
     merged = walks.merged(kind.shape, live, config)
     if last is not None:
-        owners = [*others, managers.new_entry(who, applied)]
+        owners = [*others, managers.new_entry(writer, applied)]
         merged = await _pruned(kind, merged, last, owners)
     difference = walks.compared(kind.shape, live, merged)
-    difference = kind.writable(difference[0], who.subresource), kind.writable(difference[1], who.subresource)
-    elsewhere = await differences(
-        kind, {**live, "metadata": {**live["metadata"], "managedFields": others}}, merged, who.subresource
+    difference = kind.writable(difference[0], writer.subresource), kind.writable(difference[1], writer.subresource)
+    other_versions = await differences(
+        kind, {**live, "metadata": {**live["metadata"], "managedFields": others}}, merged, writer.subresource
     )
     result: list[Entry] = []
     conflicts: list[_Conflict] = []
     for entry in others:
-        here = _difference_for(kind, entry, difference, elsewhere)
-        if here is None:
+        entry_diff = _difference_for(kind, entry, difference, other_versions)
+        if entry_diff is None:
             continue
         fields: Fields = entry["fieldsV1"]
-        contested = fieldset.intersection(fields, here[0])
+        contested = fieldset.intersection(fields, entry_diff[0])
         conflicts += [_Conflict(entry, path) for path in fieldset.paths(contested)]
-        kept = fieldset.difference(fieldset.difference(fields, contested), here[1])
-        if kept:
-            result.append(entry if kept == fields else {**entry, "fieldsV1": kept})
+        owned = fieldset.difference(fieldset.difference(fields, contested), entry_diff[1])
+        if owned:
+            result.append(entry if owned == fields else {**entry, "fieldsV1": owned})
     if applied:
-        result.append(managers.new_entry(who, applied))
+        result.append(managers.new_entry(writer, applied))
     return _Outcome(merged, result, conflicts)
 
 
 async def _pruned(kind: Kind, merged: Document, last: Entry, owners: list[Entry]) -> Document:
-    """The merged document without what its applier applied before and neither it nor anybody else owns now.
+    """Remove the fields that the manager applied last time and that no longer have an owner.
 
-    Every owner's fields are looked up in the version that names them; the documents are kept in the request's.
+    Each entry's fields are looked up in the entry's own API version. The result is in the request's version.
     """
     version = last["apiVersion"]
     if version != kind.api_version and version not in (kind.others or {}):
         return merged  # it is no longer possible to know what was applied
-    shape, present = await _at(kind, merged, version)
-    before = walks.with_structs(shape, last["fieldsV1"])
-    pruned = await _from(kind, walks.reduced(shape, present, before), version)
-    owned_at: dict[str, Fields] = {}
+    shape, converted = await _to_version(kind, merged, version)
+    last_applied = walks.with_structs(shape, last["fieldsV1"])
+    pruned = await _from_version(kind, walks.reduced(shape, converted, last_applied), version)
+    owned_by_version: dict[str, Fields] = {}
     for entry in owners:
-        owned_at[entry["apiVersion"]] = fieldset.union(owned_at.get(entry["apiVersion"], {}), entry["fieldsV1"])
-    for at, fields in sorted(owned_at.items()):
-        if at == kind.api_version or at in (kind.others or {}):
-            shape, present = await _at(kind, merged, at)
-            _, left = await _at(kind, pruned, at)
-            kept = fieldset.union(walks.named(shape, left), walks.with_structs(shape, fields))
-            unowned = fieldset.difference(walks.named(shape, present), kept)
-            pruned = await _from(kind, walks.reduced(shape, present, unowned), at)
-    shape, present = await _at(kind, merged, version)
-    _, left = await _at(kind, pruned, version)
-    gone = fieldset.difference(walks.named(shape, present), walks.named(shape, left))
-    return await _from(kind, walks.reduced(shape, present, fieldset.intersection(gone, before)), version)
+        owned_by_version[entry["apiVersion"]] = fieldset.union(
+            owned_by_version.get(entry["apiVersion"], {}), entry["fieldsV1"]
+        )
+    for owner_version, fields in sorted(owned_by_version.items()):
+        if owner_version == kind.api_version or owner_version in (kind.others or {}):
+            shape, converted = await _to_version(kind, merged, owner_version)
+            _, remaining = await _to_version(kind, pruned, owner_version)
+            retained = fieldset.union(walks.named(shape, remaining), walks.with_structs(shape, fields))
+            unowned = fieldset.difference(walks.named(shape, converted), retained)
+            pruned = await _from_version(kind, walks.reduced(shape, converted, unowned), owner_version)
+    shape, converted = await _to_version(kind, merged, version)
+    _, remaining = await _to_version(kind, pruned, version)
+    removed = fieldset.difference(walks.named(shape, converted), walks.named(shape, remaining))
+    return await _from_version(
+        kind, walks.reduced(shape, converted, fieldset.intersection(removed, last_applied)), version
+    )
 
 
-async def _at(kind: Kind, document: Document, version: str) -> tuple[Shape, Document]:
-    """A document of the request's version in another one."""
+async def _to_version(kind: Kind, document: Document, version: str) -> tuple[Shape, Document]:
+    """Convert a document from the request's version to `version`. Return that version's shape and the result."""
     if version == kind.api_version:
         return kind.shape, document
     other = (kind.others or {})[version]
     return other.shape, await other.convert(document)
 
 
-async def _from(kind: Kind, document: Document, version: str) -> Document:
+async def _from_version(kind: Kind, document: Document, version: str) -> Document:
     if version == kind.api_version or kind.back is None:
         return document
     return await kind.back(document, version)
@@ -303,24 +310,26 @@ def _without_entries(document: Document) -> Document:
     return {**document, "metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
 
 
-def _unexpected(kind: Kind, live: Document, conflicts: list[_Conflict], who: FieldManager) -> list[_Conflict]:
-    """The conflicts, except those between kubectl and the fields that its own client-side apply set."""
-    if who.manager != KUBECTL:
+def _without_client_side_conflicts(
+    kind: Kind, live: Document, conflicts: list[_Conflict], writer: FieldManager
+) -> list[_Conflict]:
+    """Return the conflicts, except those between kubectl and the fields that its own client-side apply set."""
+    if writer.manager != KUBECTL:
         return conflicts
     try:
         last = json.loads(live["metadata"].get("annotations", {}).get(LAST_APPLIED, ""))
         if not isinstance(last, dict) or last.get("apiVersion") != kind.api_version:
             return conflicts
-        mine = walks.owned(kind.shape, last)
+        last_fields = walks.owned(kind.shape, last)
         changed, removed = walks.compared(kind.shape, last, live)
     except (ValueError, AttributeError, RecursionError):
         return conflicts  # the annotation holds arbitrary text, not a manifest of this kind
-    allowed = set(fieldset.paths(fieldset.difference(fieldset.difference(mine, changed), removed)))
-    return [found for found in conflicts if found.path not in allowed]
+    allowed = set(fieldset.paths(fieldset.difference(fieldset.difference(last_fields, changed), removed)))
+    return [candidate for candidate in conflicts if candidate.path not in allowed]
 
 
 def _update_last_applied(document: Document, config: Document) -> None:
-    """Keep the annotation of client-side apply, if there is one, in step with what was applied."""
+    """Update the last-applied-configuration annotation to match the configuration, if the object has it."""
     annotations = document["metadata"].get("annotations") or {}
     if not annotations.get(LAST_APPLIED):
         return
@@ -334,22 +343,24 @@ def _update_last_applied(document: Document, config: Document) -> None:
 
 
 def conflict(conflicts: list[_Conflict]) -> ApiError:
-    """The refusal, in Kubernetes' words."""
-    causes = [Cause("FieldManagerConflict", f"conflict with {_shown(entry)}", path) for entry, path in conflicts]
+    """Return the 409 error for apply conflicts, with Kubernetes' message."""
+    causes = [
+        Cause("FieldManagerConflict", f"conflict with {_format_manager(entry)}", path) for entry, path in conflicts
+    ]
     if len(conflicts) == 1:
         text = f"Apply failed with 1 conflict: {causes[0].message}: {conflicts[0].path}"
     else:
         by_manager: dict[str, list[str]] = {}
         for entry, path in conflicts:
-            by_manager.setdefault(_shown(entry), []).append(path)
+            by_manager.setdefault(_format_manager(entry), []).append(path)
         lines = []
-        for shown in sorted(by_manager):
-            lines += [f"conflicts with {shown}:", *(f"- {path}" for path in by_manager[shown])]
+        for manager in sorted(by_manager):
+            lines += [f"conflicts with {manager}:", *(f"- {path}" for path in by_manager[manager])]
         text = f"Apply failed with {len(conflicts)} conflicts: " + "\n".join(lines)
     return ApiError("Conflict", text, causes=causes)
 
 
-def _shown(entry: Entry) -> str:
+def _format_manager(entry: Entry) -> str:
     text = json.dumps(entry.get("manager", ""), ensure_ascii=False)
     if entry.get("subresource"):
         text += f' with subresource "{entry["subresource"]}"'

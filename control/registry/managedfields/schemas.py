@@ -1,15 +1,14 @@
 """How a kind's values divide into fields that can have different owners.
 
-A `Shape` is made of a schema's `Schema` when it is first needed, one node at a time (a Pod's tree has 1,000 nodes, a
-common Pod fills 40), and holds just what the walks look at: which of six kinds the node is, and for every field the
-path element and the shape below, ready made.
+A `Shape` is derived from a `Schema` lazily, node by node, because a Pod's schema has 1,000 nodes and a typical Pod uses
+40. It caches what `walks` needs: each field's path element and shape, and which of these kinds the node is:
 
-    LEAF      one value: scalars, and what the schema calls atomic
+    LEAF      owned as one value: scalars, and atomic lists, maps and structs
     OBJECT    a struct: its fields have owners, the struct itself has none
     MAP       a map: every key has an owner, and the map too
-    LIST      members told apart by keys (list-type map)
-    SET       members told apart by their value
-    DEDUCED   the schema does not say (preserve-unknown-fields): objects are maps, all else is one value
+    LIST      items identified by their keys (list-type map)
+    SET       items identified by their value
+    DEDUCED   no schema (preserve-unknown-fields): objects are treated as maps, and everything else as a leaf
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ class Kind(IntEnum):
 
 LEAF, OBJECT, MAP, LIST, SET, DEDUCED = Kind
 
-# metadata that the server writes, or that is the object's identity: nobody's.
+# Metadata that cannot be owned, because the server writes it or it identifies the object.
 UNOWNED_METADATA: Final = frozenset(
     (
         "name",
@@ -57,88 +56,88 @@ class KeyMissingError(ValueError):
     """A list's member has no key, or is of a type that cannot have one."""
 
 
-class Place:
+class FieldShape:
     """A field of an object: its path element, its shape, whether Go always writes it."""
 
-    __slots__ = ("element", "shape", "solid")
+    __slots__ = ("always_present", "element", "shape")
 
-    def __init__(self, element: str, shape: Shape, solid: bool) -> None:
+    def __init__(self, element: str, shape: Shape, always_present: bool) -> None:
         self.element = element
         self.shape = shape
-        self.solid = solid
+        self.always_present = always_present
 
 
-class _Places(dict[str, Place | None]):
-    """The fields of an object, learned from the schema when they are first looked up."""
+class _LazyFields(dict[str, FieldShape | None]):
+    """The fields of an object, each resolved from the schema at its first lookup."""
 
-    __slots__ = ("_learn",)
+    __slots__ = ("_resolve",)
 
-    def __init__(self, learn: Callable[[str], Place | None]) -> None:
-        self._learn = learn
+    def __init__(self, resolve: Callable[[str], FieldShape | None]) -> None:
+        self._resolve = resolve
 
-    def __missing__(self, name: str) -> Place | None:
-        return self._learn(name)
+    def __missing__(self, name: str) -> FieldShape | None:
+        return self._resolve(name)
 
 
 class Shape:
     """One node of a kind's tree.
 
     Attributes:
-        places: of an OBJECT: its fields; None: the schema does not know them, or they are nobody's.
+        fields: an OBJECT's fields by name. A field that is unknown or cannot be owned maps to None.
     """
 
-    __slots__ = ("_by_value", "_item", "kind", "places", "schema")
+    __slots__ = ("_is_go_struct", "_item", "fields", "kind", "schema")
 
-    def __init__(self, schema: Schema, *, by_value: bool) -> None:
+    def __init__(self, schema: Schema, *, is_go_struct: bool) -> None:
         self.schema = schema
         self.kind = _kind(schema)
-        self._by_value = by_value
-        self.places = _Places(self._learn)
+        self._is_go_struct = is_go_struct
+        self.fields = _LazyFields(self._resolve)
         self._item: Shape | None = None
 
-    def _learn(self, name: str) -> Place | None:
+    def _resolve(self, name: str) -> FieldShape | None:
         field = self.schema.fields.get(name)
         if field is None and not self.schema.open:
-            self.places[name] = None
+            self.fields[name] = None
             return None
-        found = self._made(name, field)
+        field_shape = self._new_field(name, field)
         if field is not None:  # names that the schema does not know are not cached: there could be any number of them
-            self.places[name] = found
-        return found
+            self.fields[name] = field_shape
+        return field_shape
 
-    def _made(self, name: str, field: Field | None) -> Place:
+    def _new_field(self, name: str, field: Field | None) -> FieldShape:
         if field is None:
-            return Place(f"f:{name}", _ANYTHING, solid=False)
-        solid = self._by_value and (field.required or field.emptiness is Emptiness.WRITTEN)
-        return Place(f"f:{name}", Shape(field.schema, by_value=self._by_value), solid)
+            return FieldShape(f"f:{name}", _SCHEMALESS, always_present=False)
+        always_present = self._is_go_struct and (field.required or field.emptiness is Emptiness.WRITTEN)
+        return FieldShape(f"f:{name}", Shape(field.schema, is_go_struct=self._is_go_struct), always_present)
 
-    def keeps(self, name: str) -> bool:  # noqa: ARG002 - a whole object does
+    def keeps(self, name: str) -> bool:  # noqa: ARG002 - RootShape uses it
         """Whether a field stays even when nobody owns anything in it."""
         return False
 
     @property
     def item(self) -> Shape:
-        """Of a MAP, LIST or SET: the members'."""
+        """The shape of the items of a MAP, LIST or SET."""
         if self._item is None:
             schema = self.schema.item
-            self._item = _ANYTHING if schema is None else Shape(schema, by_value=self._by_value)
+            self._item = _SCHEMALESS if schema is None else Shape(schema, is_go_struct=self._is_go_struct)
         return self._item
 
     def element(self, member: Any) -> str:
-        """The path element of a LIST's or SET's member. Raises KeyMissingError."""
+        """Return the path element of a LIST's or SET's member. Raises KeyMissingError."""
         if self.kind == SET:
             if isinstance(member, dict | list) or member is None:
-                raise KeyMissingError(f"associative list without keys has an element that's {_what(member)}")
+                raise KeyMissingError(f"associative list without keys has an element that's {_type_name(member)}")
             return f"v:{_encode(member).decode()}"
         keys = self.schema.list_keys
         if not isinstance(member, dict):
-            raise KeyMissingError(f"associative list with keys may not have {_what(member)} as an element")
+            raise KeyMissingError(f"associative list with keys may not have {_type_name(member)} as an element")
         if len(keys) == 1:
             name = keys[0]
             value = member.get(name)
             if type(value) is str and value.isalnum():
                 return f'k:{{"{name}":"{value}"}}'
-        named = {}
+        key_values = {}
         for name in keys:
             value = member.get(name)
             if value is None:
@@ -147,11 +146,11 @@ class Shape:
                 raise KeyMissingError(
                     f'associative list with keys has an element that omits key field "{name}" (and doesn\'t have default value)'
                 )
-            named[name] = value
-        return f"k:{_encode(named).decode()}"
+            key_values[name] = value
+        return f"k:{_encode(key_values).decode()}"
 
 
-def _what(value: Any) -> str:
+def _type_name(value: Any) -> str:
     return {dict: "a map", list: "a list", type(None): "an explicit null"}.get(type(value), "a scalar")
 
 
@@ -170,8 +169,8 @@ def _kind(schema: Schema) -> Kind:
     return LEAF
 
 
-_ANYTHING: Final = Shape(Schema("any", open=True), by_value=False)
-UNOWNED_SHAPE: Final = Shape(Schema("string"), by_value=False)  # what no schema knows and nobody may own
+_SCHEMALESS: Final = Shape(Schema("any", open=True), is_go_struct=False)
+UNOWNED_SHAPE: Final = Shape(Schema("string"), is_go_struct=False)  # for fields that are unknown or cannot be owned
 
 
 class RootShape(Shape):
@@ -180,38 +179,36 @@ class RootShape(Shape):
     def keeps(self, name: str) -> bool:
         return name == "metadata"  # it holds fields that nobody can own
 
-    def _made(self, name: str, field: Field | None) -> Place:
-        place = super()._made(name, field)
+    def _new_field(self, name: str, field: Field | None) -> FieldShape:
+        field_shape = super()._new_field(name, field)
         if name == "metadata" and field is not None:
-            place.shape = _MetadataShape(field.schema, by_value=self._by_value)
-            place.solid = True
-        return place
+            field_shape.shape = _MetadataShape(field.schema, is_go_struct=self._is_go_struct)
+            field_shape.always_present = True
+        return field_shape
 
-    def _learn(self, name: str) -> Place | None:
+    def _resolve(self, name: str) -> FieldShape | None:
         if name in ("apiVersion", "kind"):
-            self.places[name] = None
+            self.fields[name] = None
             return None
-        return super()._learn(name)
+        return super()._resolve(name)
 
 
 class _MetadataShape(Shape):
-    def _learn(self, name: str) -> Place | None:
+    def _resolve(self, name: str) -> FieldShape | None:
         if name in UNOWNED_METADATA:
-            self.places[name] = None
+            self.fields[name] = None
             return None
-        return super()._learn(name)
+        return super()._resolve(name)
 
 
 def shape_of(schema: Schema, *, custom: bool = False) -> Shape:
-    """The shape of a whole object. `custom`: the kind is not a Go struct, so no field exists unless it is set."""
-    return RootShape(schema, by_value=not custom)
+    """Return the shape of a whole object. `custom`: the kind is not a Go struct, so no field exists unless it is set."""
+    return RootShape(schema, is_go_struct=not custom)
 
 
 def members(shape: Shape, values: list[Any]) -> Mapping[str, list[Any]]:
-    """A LIST's or SET's members by path element, in order; more than one where they can't be told apart. Raises
-    KeyMissingError.
-    """
-    found: dict[str, list[Any]] = {}
+    """Group a LIST's or SET's items by path element, in order. Duplicates share a group. Raises KeyMissingError."""
+    by_element: dict[str, list[Any]] = {}
     for value in values:
-        found.setdefault(shape.element(value), []).append(value)
-    return found
+        by_element.setdefault(shape.element(value), []).append(value)
+    return by_element

@@ -1,13 +1,13 @@
-"""The walks over documents that server-side apply is made of. Pure; no argument is changed.
+"""The recursive document operations that server-side apply uses. They do not modify their arguments.
 
-`owned`     the fields that a configuration names: what its applier will own
-`compared`  which fields two documents differ in: changed (or added), and removed
-`added`     the same, for a new document
-`merged`    a document with a configuration laid over it
+`owned`     the fields that a configuration sets, which its manager will own
+`compared`  the changed (or added) and the removed fields between two documents
+`added`     the fields of a new document
+`merged`    a document with a configuration merged into it
 `reduced`   a document without some fields
 
-The rules are structured-merge-diff's (KEP-555). Differences are found from the outside in: what is equal is not entered, and
-equality of decoded JSON is decided in C, so comparing costs roughly in proportion to the size of the difference.
+The rules are those of structured-merge-diff (KEP-555). Comparison skips equal subtrees, and Python tests their equality
+in C, so its cost is roughly proportional to the size of the difference.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ Document = dict[str, Any]
 
 
 def owned(shape: Shape, document: Document) -> Fields:
-    """The set of the fields that a document names: leaves, map keys and list members, but not the structs themselves.
+    """Return the fields that a document sets: leaves, map keys and list items, but not the structs themselves.
 
     Raises:
         KeyMissingError: a list's member has no key.
@@ -48,28 +48,28 @@ def _owned(shape: Shape, value: Any) -> Fields:
     result: Fields = {}
     kind = shape.kind
     if kind == OBJECT:
-        for name, inner in value.items():
-            place = shape.places[name]
-            if place is not None:
-                below = _owned_below(place.shape, inner)
-                if below is not None:
-                    result[place.element] = below
+        for name, child in value.items():
+            field = shape.fields[name]
+            if field is not None:
+                node = _owned_node(field.shape, child)
+                if node is not None:
+                    result[field.element] = node
         return result
     if kind in (MAP, DEDUCED):
         item = shape.item
-        for name, inner in value.items():
-            below = _owned_below(item, inner)
-            result[f"f:{name}"] = {SELF: MEMBER, **below} if below else MEMBER
+        for name, child in value.items():
+            node = _owned_node(item, child)
+            result[f"f:{name}"] = {SELF: MEMBER, **node} if node else MEMBER
         return result
     item = shape.item
     for member in value:
-        below = _owned_below(item, member) if kind == LIST else MEMBER
-        result[shape.element(member)] = {SELF: MEMBER, **below} if below else MEMBER
+        node = _owned_node(item, member) if kind == LIST else MEMBER
+        result[shape.element(member)] = {SELF: MEMBER, **node} if node else MEMBER
     return result
 
 
-def _owned_below(shape: Shape, value: Any) -> Fields | None:
-    """The node of a field's value; None: neither it nor anything below it is owned."""
+def _owned_node(shape: Shape, value: Any) -> Fields | None:
+    """Return the field set node for a value, or None if neither it nor a descendant is owned."""
     kind = shape.kind
     if kind == LEAF or value is None:
         return MEMBER
@@ -82,25 +82,25 @@ def _owned_below(shape: Shape, value: Any) -> Fields | None:
 
 
 def whole(shape: Shape, value: Any) -> Fields:
-    """The node of a place that comes or goes with all that is below it; structs are members here too."""
+    """Return the field set node for a value that is added or removed as a whole. Structs count as members here."""
     kind = shape.kind
     if kind == LEAF or not value:
         return MEMBER
     if type(value) is dict:
         if kind == OBJECT:
             result: Fields = {SELF: MEMBER}
-            places = shape.places
-            for name, inner in value.items():
-                place = places[name]
-                if place is not None:
-                    below = place.shape
-                    result[place.element] = MEMBER if below.kind == LEAF else whole(below, inner)
+            fields = shape.fields
+            for name, child in value.items():
+                field = fields[name]
+                if field is not None:
+                    child_shape = field.shape
+                    result[field.element] = MEMBER if child_shape.kind == LEAF else whole(child_shape, child)
             return result
         if kind in (MAP, DEDUCED):
             result = {SELF: MEMBER}
             item = shape.item
-            for name, inner in value.items():
-                result[f"f:{name}"] = MEMBER if item.kind == LEAF else whole(item, inner)
+            for name, child in value.items():
+                result[f"f:{name}"] = MEMBER if item.kind == LEAF else whole(item, child)
             return result
     elif type(value) is list and kind in (LIST, SET):
         result = {SELF: MEMBER}
@@ -112,7 +112,7 @@ def whole(shape: Shape, value: Any) -> Fields:
 
 
 def _element(shape: Shape, member: Any) -> str:
-    """The path element of a member that was stored before its schema demanded keys: its value stands for it."""
+    """Return a list item's path element. An item stored before its schema required keys is identified by its value."""
     try:
         return shape.element(member)
     except KeyMissingError:
@@ -120,31 +120,31 @@ def _element(shape: Shape, member: Any) -> str:
 
 
 def compared(shape: Shape, old: Document, new: Document) -> tuple[Fields, Fields]:
-    """The fields that were added or changed in `new`, and those that are only in `old`."""
+    """Return the fields that were added or changed in `new`, and those that are only in `old`."""
     changed, removed = _compared(shape, old, new)
     return changed or MEMBER, removed or MEMBER
 
 
 def added(shape: Shape, new: Document) -> Fields:
-    """The fields of an object that was not there: `compared` with nothing, in one pass."""
+    """Return the fields of a new object. This is a faster form of `compared` with an empty old object."""
     result: Fields = {}
-    places = shape.places
+    fields = shape.fields
     for name, value in new.items():
-        place = places[name]
-        if place is None:
+        field = fields[name]
+        if field is None:
             continue
-        below = place.shape
-        if below.kind == LEAF or not value:
-            result[place.element] = MEMBER
-        elif not place.solid:
-            result[place.element] = whole(below, value)
-        elif below.kind == OBJECT and type(value) is dict:
-            if inner := added(below, value):
-                result[place.element] = inner
+        child_shape = field.shape
+        if child_shape.kind == LEAF or not value:
+            result[field.element] = MEMBER
+        elif not field.always_present:
+            result[field.element] = whole(child_shape, value)
+        elif child_shape.kind == OBJECT and type(value) is dict:
+            if node := added(child_shape, value):
+                result[field.element] = node
         else:
-            come, _ = _compared(below, [] if type(value) is list else {}, value)
-            if come is not None:
-                result[place.element] = come
+            child_changed, _ = _compared(child_shape, [] if type(value) is list else {}, value)
+            if child_changed is not None:
+                result[field.element] = child_changed
     return result
 
 
@@ -152,7 +152,7 @@ _Pair = tuple[Fields | None, Fields | None]
 
 
 def _compared(shape: Shape, old: Any, new: Any) -> _Pair:
-    """Of two values that differ; None: no such field."""
+    """Return the changed and the removed fields of two unequal values. None stands for no fields."""
     kind = shape.kind
     if kind != LEAF and (old or new):
         if type(old) is dict and type(new) is dict:
@@ -172,31 +172,31 @@ def _compared_objects(shape: Shape, old: Document, new: Document) -> _Pair:
         before = old.get(name)
         if before == after and name in old:
             continue
-        place = shape.places[name]
-        if place is None:
+        field = shape.fields[name]
+        if field is None:
             continue
-        below = place.shape
-        if before is None and name not in old and not place.solid:
-            changed[place.element] = MEMBER if below.kind == LEAF else whole(below, after)
+        child_shape = field.shape
+        if before is None and name not in old and not field.always_present:
+            changed[field.element] = MEMBER if child_shape.kind == LEAF else whole(child_shape, after)
             continue
         if before is None:
-            if below.kind == LEAF or not after:
-                changed[place.element] = MEMBER
+            if child_shape.kind == LEAF or not after:
+                changed[field.element] = MEMBER
                 continue
             before = [] if type(after) is list else {}
-        come, gone = _compared(below, before, after)
-        if come is not None:
-            changed[place.element] = come
-        if gone is not None:
-            removed[place.element] = gone
+        child_changed, child_removed = _compared(child_shape, before, after)
+        if child_changed is not None:
+            changed[field.element] = child_changed
+        if child_removed is not None:
+            removed[field.element] = child_removed
     for name, before in old.items():
-        if name not in new and (place := shape.places[name]) is not None:
-            if place.solid and before and place.shape.kind != LEAF:
-                come, gone = _compared(place.shape, before, [] if type(before) is list else {})
-                if gone is not None:
-                    removed[place.element] = gone
+        if name not in new and (field := shape.fields[name]) is not None:
+            if field.always_present and before and field.shape.kind != LEAF:
+                child_changed, child_removed = _compared(field.shape, before, [] if type(before) is list else {})
+                if child_removed is not None:
+                    removed[field.element] = child_removed
             else:
-                removed[place.element] = whole(place.shape, before)
+                removed[field.element] = whole(field.shape, before)
     return changed or None, removed or None
 
 
@@ -208,11 +208,11 @@ def _compared_maps(shape: Shape, old: Document, new: Document) -> _Pair:
         if name not in old:
             changed[f"f:{name}"] = whole(item, after)
         elif old[name] != after:
-            come, gone = _compared(item, old[name], after)
-            if come is not None:
-                changed[f"f:{name}"] = come
-            if gone is not None:
-                removed[f"f:{name}"] = gone
+            child_changed, child_removed = _compared(item, old[name], after)
+            if child_changed is not None:
+                changed[f"f:{name}"] = child_changed
+            if child_removed is not None:
+                removed[f"f:{name}"] = child_removed
     for name, before in old.items():
         if name not in new:
             removed[f"f:{name}"] = whole(item, before)
@@ -228,18 +228,18 @@ def _compared_lists(shape: Shape, old: list[Any], new: list[Any]) -> _Pair:
         return MEMBER, None
     item = shape.item
     for element, values in after.items():
-        present = before.get(element)
-        if present is None:
+        old_values = before.get(element)
+        if old_values is None:
             changed[element] = whole(item, values[0]) if shape.kind == LIST and len(values) == 1 else MEMBER
-        elif present != values:
-            if len(present) > 1 or len(values) > 1:
-                changed[element] = MEMBER  # members that can't be told apart count as one
+        elif old_values != values:
+            if len(old_values) > 1 or len(values) > 1:
+                changed[element] = MEMBER  # items with duplicate keys count as one field
             else:
-                come, gone = _compared(item, present[0], values[0])
-                if come is not None:
-                    changed[element] = come
-                if gone is not None:
-                    removed[element] = gone
+                child_changed, child_removed = _compared(item, old_values[0], values[0])
+                if child_changed is not None:
+                    changed[element] = child_changed
+                if child_removed is not None:
+                    removed[element] = child_removed
     for element, values in before.items():
         if element not in after:
             removed[element] = whole(item, values[0]) if shape.kind == LIST and len(values) == 1 else MEMBER
@@ -247,7 +247,7 @@ def _compared_lists(shape: Shape, old: list[Any], new: list[Any]) -> _Pair:
 
 
 def merged(shape: Shape, live: Document, config: Document) -> Document:
-    """`live` with all that `config` says. Raises KeyMissingError."""
+    """Return the result of merging `config` into `live`. Raises KeyMissingError."""
     result: Document = _merged(shape, live, config)
     return result
 
@@ -258,7 +258,7 @@ def _merged(shape: Shape, live: Any, config: Any) -> Any:
         result = dict(live)
         for name, value in config.items():
             if name in live:
-                result[name] = _merged(_below(shape, name), live[name], value)
+                result[name] = _merged(_child_shape(shape, name), live[name], value)
             else:
                 result[name] = value
         return result
@@ -267,96 +267,104 @@ def _merged(shape: Shape, live: Any, config: Any) -> Any:
     return config
 
 
-def _below(shape: Shape, name: str) -> Shape:
+def _child_shape(shape: Shape, name: str) -> Shape:
     if shape.kind == OBJECT:
-        place = shape.places[name]
-        return UNOWNED_SHAPE if place is None else place.shape
+        field = shape.fields[name]
+        return UNOWNED_SHAPE if field is None else field.shape
     return shape.item
 
 
 def _merged_lists(shape: Shape, live: list[Any], config: list[Any]) -> list[Any]:
-    """Both lists' members: those of the configuration in its order, the others in their old positions between them."""
-    ours = {shape.element(member): member for member in config}
-    theirs = [(_element(shape, member), member) for member in live]
-    present: dict[str, Any] = {}
-    for element, member in theirs:
-        # Members that can't be told apart are not merged: the configuration's member replaces all of them.
-        present[element] = None if element in present else member
-    waiting = list(ours)
-    shared = deque(element for element in waiting if element in present)
+    """Merge two lists. The configuration's items take its order, and other items keep their positions between them."""
+    config_items = {shape.element(member): member for member in config}
+    live_items = [(_element(shape, member), member) for member in live]
+    live_by_element: dict[str, Any] = {}
+    for element, member in live_items:
+        # Items with duplicate keys are not merged. The configuration's item replaces all of them.
+        live_by_element[element] = None if element in live_by_element else member
+    config_order = list(config_items)
+    shared = deque(element for element in config_order if element in live_by_element)
     result: list[Any] = []
-    done: set[str] = set()
-    left = right = 0
-    while left < len(theirs) or right < len(waiting):
-        if left < len(theirs):
-            element, member = theirs[left]
-            if element not in ours:
+    placed: set[str] = set()
+    live_index = config_index = 0
+    while live_index < len(live_items) or config_index < len(config_order):
+        if live_index < len(live_items):
+            element, member = live_items[live_index]
+            if element not in config_items:
                 result.append(member)
-                left += 1
+                live_index += 1
                 continue
-            if element in done or (shared and shared[0] != element):
-                left += 1  # it was placed, or will be, where the configuration wants it
+            if element in placed or (shared and shared[0] != element):
+                live_index += 1  # this item is placed by the configuration's order
                 continue
-        element = waiting[right]
-        right += 1
-        done.add(element)
-        base = present.get(element)
-        result.append(ours[element] if base is None else _merged(shape.item, base, ours[element]))
+        element = config_order[config_index]
+        config_index += 1
+        placed.add(element)
+        base = live_by_element.get(element)
+        result.append(config_items[element] if base is None else _merged(shape.item, base, config_items[element]))
         if shared and shared[0] == element:
             shared.popleft()
     return result
 
 
 def with_structs(shape: Shape, fields: Fields) -> Fields:
-    """The set with the structs that it has members in: they are removed when nothing is left in them."""
+    """Add the structs that enclose the set's members, so that a struct is removed along with its last field."""
     result: Fields = {}
-    for element, below in fields.items():
-        if not below:
-            result[element] = below
+    for element, child in fields.items():
+        if not child:
+            result[element] = child
             continue
         if element.startswith("f:"):
             name = element[2:]
-            inner = with_structs(_below(shape, name), below)
-            if shape.kind == OBJECT and SELF not in inner and name in shape.schema.fields and not shape.keeps(name):
-                inner[SELF] = MEMBER
+            expanded = with_structs(_child_shape(shape, name), child)
+            if shape.kind == OBJECT and SELF not in expanded and name in shape.schema.fields and not shape.keeps(name):
+                expanded[SELF] = MEMBER
         else:
-            inner = with_structs(shape.item, below) if shape.kind in (LIST, SET) else below
-        result[element] = inner
+            expanded = with_structs(shape.item, child) if shape.kind in (LIST, SET) else child
+        result[element] = expanded
     return result
 
 
 def named(shape: Shape, document: Document) -> Fields:
-    """All fields of a document, structs too."""
+    """Return all fields of a document, including its structs."""
     return with_structs(shape, owned(shape, document))
 
 
 def reduced(shape: Shape, document: Document, fields: Fields) -> Document:
-    """`document` without the members of `fields`, and without what then has nothing left below it."""
+    """Return `document` without `fields`, and without any containers that become empty as a result."""
     if not fields:
         return document
     return _reduced(shape, document, fields) or {}
 
 
 def _reduced(shape: Shape, value: Any, fields: Fields) -> Any:
-    """The value without the members below it; None: nothing is left of it."""
+    """Return the value without `fields`, or None if nothing remains."""
     kind = shape.kind
     if type(value) is dict and value and kind in (OBJECT, MAP, DEDUCED):
         result = {}
-        for name, inner in value.items():
-            schema = fields.get(f"f:{name}")
-            if schema is None:
-                result[name] = inner
-            elif schema and SELF not in schema and (kept := _reduced(_below(shape, name), inner, schema)) is not None:
-                result[name] = kept
+        for name, child in value.items():
+            to_remove = fields.get(f"f:{name}")
+            if to_remove is None:
+                result[name] = child
+            elif (
+                to_remove
+                and SELF not in to_remove
+                and (remainder := _reduced(_child_shape(shape, name), child, to_remove)) is not None
+            ):
+                result[name] = remainder
         return result or None
     if type(value) is list and value and kind in (LIST, SET):
         remaining = []
         for member in value:
-            schema = fields.get(_element(shape, member))
-            if schema is None:
+            to_remove = fields.get(_element(shape, member))
+            if to_remove is None:
                 remaining.append(member)
-            elif schema and SELF not in schema and (kept := _reduced(shape.item, member, schema)) is not None:
-                remaining.append(kept)
+            elif (
+                to_remove
+                and SELF not in to_remove
+                and (remainder := _reduced(shape.item, member, to_remove)) is not None
+            ):
+                remaining.append(remainder)
         return remaining or None
     if kind == LEAF and not isinstance(value, dict | list):
         return value

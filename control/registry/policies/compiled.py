@@ -1,9 +1,10 @@
 """Compiled admission policies: CEL programs over a request's object, old object, parameters, namespace and authorizer.
 
-A ValidatingAdmissionPolicy has validations, a MutatingAdmissionPolicy mutations; `variables` and `matchConditions` are the same.
+A ValidatingAdmissionPolicy has validations, and a MutatingAdmissionPolicy has mutations. Both have `variables` and
+`matchConditions`.
 
-Objects are of no declared type here (a policy is for many kinds), so fields are looked up when it runs. `variables` are
-evaluated when first used, in the order in which they may use each other. Source: KEP-3488, KEP-3962.
+Objects have the type dyn, because a policy can match many kinds, so their fields are looked up at run time. Variables
+are evaluated lazily, and each may refer to earlier ones. Source: KEP-3488, KEP-3962.
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ from control.registry.fielderrors import ErrorList, at
 
 REQUEST_BUDGET: Final = 2_000_000  # steps of all of a policy's expressions on one request: a second at the very worst
 
-_VERSIONED = types.Type(
+_GROUP_VERSION_KIND = types.Type(
     "object", name="kubernetes.GroupVersionKind", fields=dict.fromkeys(("group", "version", "kind"), types.STRING)
 )
-_RESOURCE = types.Type(
+_GROUP_VERSION_RESOURCE = types.Type(
     "object",
     name="kubernetes.GroupVersionResource",
     fields=dict.fromkeys(("group", "version", "resource"), types.STRING),
@@ -41,11 +42,11 @@ REQUEST: Final = types.Type(
     "object",
     name="kubernetes.AdmissionRequest",
     fields={
-        "kind": _VERSIONED,
-        "resource": _RESOURCE,
+        "kind": _GROUP_VERSION_KIND,
+        "resource": _GROUP_VERSION_RESOURCE,
         "subResource": types.STRING,
-        "requestKind": _VERSIONED,
-        "requestResource": _RESOURCE,
+        "requestKind": _GROUP_VERSION_KIND,
+        "requestResource": _GROUP_VERSION_RESOURCE,
         "requestSubResource": types.STRING,
         "name": types.STRING,
         "namespace": types.STRING,
@@ -63,27 +64,27 @@ POLICY_TYPES: Final[Mapping[str, types.Type]] = {
     "params": types.DYN,
     "namespaceObject": types.DYN,
 }
-# What mutations are made of, and their types by patchType.
+# The types that a mutation's expression can construct, and its result type for each patchType.
 _OBJECT: Final = types.Type("object", name="Object")
 _OPERATION: Final = types.Type(
     "object",
     name="JSONPatch",
     fields={"op": types.STRING, "path": types.STRING, "from": types.STRING, "value": types.DYN},
 )
-_CONSTRUCTS: Final = {"Object": _OBJECT, "JSONPatch": _OPERATION}
-_CHANGES: Final = {"ApplyConfiguration": _OBJECT, "JSONPatch": types.list_of(_OPERATION)}
+_CONSTRUCTIBLE_TYPES: Final = {"Object": _OBJECT, "JSONPatch": _OPERATION}
+_PATCH_RESULT_TYPES: Final = {"ApplyConfiguration": _OBJECT, "JSONPatch": types.list_of(_OPERATION)}
 # The field that holds each type of patch.
 PATCHES: Final[Mapping[str, str]] = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 
 
 @lru_cache(2048)
 def condition(expression: str) -> cel.Program:
-    """A compiled matchCondition of a webhook or a policy. Raises CompileError."""
+    """Compile a matchCondition of a webhook or a policy. Raises CompileError."""
     return cel.compile_expression(expression, POLICY_TYPES, types.BOOL)
 
 
 def condition_problem(expression: str) -> str | None:
-    """Why an expression can't be a matchCondition; None: it can."""
+    """Return why an expression is not a valid matchCondition, or None."""
     try:
         condition(expression)
     except cel.ResultTypeError as error:
@@ -106,7 +107,7 @@ class Check:
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """One change: a part of the object that is merged into it ("ApplyConfiguration"), or operations on it ("JSONPatch")."""
+    """A compiled mutation. `patch_type` is "ApplyConfiguration" or "JSONPatch"."""
 
     patch_type: str
     program: cel.Program
@@ -114,8 +115,6 @@ class Mutation:
 
 @dataclass(eq=False)
 class CompiledPolicy:
-    """A compiled policy."""
-
     variables: list[tuple[str, cel.Program]] = field(default_factory=list)
     conditions: list[tuple[str, cel.Program]] = field(default_factory=list)
     checks: list[Check] = field(default_factory=list)
@@ -123,75 +122,83 @@ class CompiledPolicy:
     mutations: list[Mutation] = field(default_factory=list)
 
 
-def compile_policy(spec: Mapping[str, Any], errors: ErrorList, of_object: types.Type = types.DYN) -> CompiledPolicy:
-    """Compile a policy's expressions; those that do not compile are reported. `of_object`: the type of the objects, if
-    it is known.
-    """
+def compile_policy(spec: Mapping[str, Any], errors: ErrorList, object_type: types.Type = types.DYN) -> CompiledPolicy:
+    """Compile a policy's expressions, and add compilation errors to `errors`. `object_type` enables type checking."""
     policy = CompiledPolicy()
-    known: dict[str, types.Type] = {}
+    variable_types: dict[str, types.Type] = {}
     if spec.get("paramKind") is None:
-        given = {name: kind for name, kind in POLICY_TYPES.items() if name != "params"}
+        input_types = {name: kind for name, kind in POLICY_TYPES.items() if name != "params"}
     else:
-        given = dict(POLICY_TYPES)
+        input_types = dict(POLICY_TYPES)
 
-    given |= {"object": of_object, "oldObject": of_object}
+    input_types |= {"object": object_type, "oldObject": object_type}
 
-    def compiled(text: Any, path: str, result: types.Type | tuple[types.Type, ...]) -> cel.Program | None:
+    def try_compile(text: Any, path: str, result: types.Type | tuple[types.Type, ...]) -> cel.Program | None:
         if not isinstance(text, str) or not text.strip():
             errors.required(path, "expression is not specified")
             return None
-        environment = {**given, "variables": types.Type("object", name="variables", fields=dict(known))}
+        environment = {**input_types, "variables": types.Type("object", name="variables", fields=dict(variable_types))}
         try:
-            return cel.compile_expression(text, environment, result, _CONSTRUCTS if "mutations" in spec else None)
+            return cel.compile_expression(
+                text, environment, result, _CONSTRUCTIBLE_TYPES if "mutations" in spec else None
+            )
         except cel.ResultTypeError as error:
             errors.invalid(path, text, str(error))
         except cel.CompileError as error:
             errors.invalid(path, text, f"compilation failed: {error}")
         return None
 
-    for index, one in enumerate(spec.get("variables") or ()):
+    for index, variable in enumerate(spec.get("variables") or ()):
         path = at("spec.variables", index)
-        name = one.get("name", "")
+        name = variable.get("name", "")
         if not name.isidentifier() or not name.isascii():
             errors.invalid(f"{path}.name", name, "name is not a valid CEL identifier")
             continue
-        if name in known:
+        if name in variable_types:
             errors.duplicate(f"{path}.name", name)
-        program = compiled(one.get("expression"), f"{path}.expression", types.DYN)
+        program = try_compile(variable.get("expression"), f"{path}.expression", types.DYN)
         if program is not None:
             policy.variables.append((name, program))
-            known[name] = program.type
-    for index, one in enumerate(spec.get("matchConditions") or ()):
-        if one.get("expression") and condition_problem(one["expression"]) is None:
-            policy.conditions.append((str(one.get("name", index)), condition(one["expression"])))
-    for index, one in enumerate(spec.get("validations") or ()):
+            variable_types[name] = program.type
+    for index, match_condition in enumerate(spec.get("matchConditions") or ()):
+        if match_condition.get("expression") and condition_problem(match_condition["expression"]) is None:
+            policy.conditions.append(
+                (str(match_condition.get("name", index)), condition(match_condition["expression"]))
+            )
+    for index, validation in enumerate(spec.get("validations") or ()):
         path = at("spec.validations", index)
-        program = compiled(one.get("expression"), f"{path}.expression", types.BOOL)
+        program = try_compile(validation.get("expression"), f"{path}.expression", types.BOOL)
         message = None
-        if one.get("messageExpression"):
-            message = compiled(one["messageExpression"], f"{path}.messageExpression", types.STRING)
+        if validation.get("messageExpression"):
+            message = try_compile(validation["messageExpression"], f"{path}.messageExpression", types.STRING)
         if program is not None:
-            text = str(one["expression"]).strip()
+            text = str(validation["expression"]).strip()
             policy.checks.append(
                 Check(
-                    text, program, str(one.get("message") or "").strip(), message, str(one.get("reason") or "Invalid")
+                    text,
+                    program,
+                    str(validation.get("message") or "").strip(),
+                    message,
+                    str(validation.get("reason") or "Invalid"),
                 )
             )
-    for index, one in enumerate(spec.get("auditAnnotations") or ()):
+    for index, annotation in enumerate(spec.get("auditAnnotations") or ()):
         path = at("spec.auditAnnotations", index)
-        if not one.get("key"):
+        if not annotation.get("key"):
             errors.required(f"{path}.key")
-        program = compiled(one.get("valueExpression"), f"{path}.valueExpression", (types.STRING, types.NULL))
+        program = try_compile(annotation.get("valueExpression"), f"{path}.valueExpression", (types.STRING, types.NULL))
         if program is not None:
-            policy.annotations.append((str(one.get("key")), program))
-    for index, one in enumerate(spec.get("mutations") or ()):
-        if name := PATCHES.get(one.get("patchType", "")):
+            policy.annotations.append((str(annotation.get("key")), program))
+    for index, mutation in enumerate(spec.get("mutations") or ()):
+        if name := PATCHES.get(mutation.get("patchType", "")):
             path = f"{at('spec.mutations', index)}.{name}"
-            program = compiled(
-                (one.get(name) or {}).get("expression"), f"{path}.expression", _CHANGES[one["patchType"]]
+            program = try_compile(
+                (mutation.get(name) or {}).get("expression"),
+                f"{path}.expression",
+                _PATCH_RESULT_TYPES[mutation["patchType"]],
             )
             if program is not None:
-                policy.mutations.append(Mutation(one["patchType"], program))
+                policy.mutations.append(Mutation(mutation["patchType"], program))
     return policy
 
 
@@ -219,7 +226,7 @@ class Failure:
     message: str
     reason: str = "Invalid"
     broken: bool = False
-    index: int = 0  # of the validation in the policy
+    index: int = 0  # the validation's position in the policy
 
 
 def applies(policy: CompiledPolicy, values: Mapping[str, Any], budget: list[int]) -> bool | Failure:
@@ -235,12 +242,12 @@ def applies(policy: CompiledPolicy, values: Mapping[str, Any], budget: list[int]
 
 
 def evaluate(policy: CompiledPolicy, values: Mapping[str, Any]) -> tuple[bool, list[Failure], dict[str, str]]:
-    """Whether a policy applies to a request, the validations that fail, and its audit annotations."""
+    """Return whether a policy applies to a request, its failed validations, and its audit annotations."""
     budget = [REQUEST_BUDGET]
     values = {**values, "variables": Variables(policy, values, budget)}
-    applying = applies(policy, values, budget)
-    if applying is not True:
-        return (True, [applying], {}) if applying else (False, [], {})
+    matched = applies(policy, values, budget)
+    if matched is not True:
+        return (True, [matched], {}) if matched else (False, [], {})
     failures: list[Failure] = []
     for index, check in enumerate(policy.checks):
         try:
@@ -271,18 +278,19 @@ def evaluate(policy: CompiledPolicy, values: Mapping[str, Any]) -> tuple[bool, l
     return True, failures, annotations
 
 
-def changes(policy: CompiledPolicy, values: dict[str, Any], change: Callable[[str, Any], Any]) -> Failure | None:
-    """Have `change` make each of a policy's mutations, given the patch type and the patch; it returns the resulting
-    object, which the next mutation sees. Returns the error, if any.
+def changes(policy: CompiledPolicy, values: dict[str, Any], apply_patch: Callable[[str, Any], Any]) -> Failure | None:
+    """Run a policy's mutations in order. Return the first failure, or None.
+
+    `apply_patch` receives the patch type and the patch. It returns the mutated object, which the next mutation sees.
     """
     budget = [REQUEST_BUDGET]
-    applying = applies(policy, {**values, "variables": Variables(policy, values, budget)}, budget)
-    if applying is not True:
-        return applying or None
+    matched = applies(policy, {**values, "variables": Variables(policy, values, budget)}, budget)
+    if matched is not True:
+        return matched or None
     for mutation in policy.mutations:
         try:
             patch = mutation.program.run({**values, "variables": Variables(policy, values, budget)}, budget)
-            values["object"] = change(mutation.patch_type, cel.to_json(patch))
+            values["object"] = apply_patch(mutation.patch_type, cel.to_json(patch))
         except (cel.EvaluationError, ValueError) as error:
             return Failure(f"expression '{mutation.program.source.strip()}' resulted in error: {error}", broken=True)
     return None

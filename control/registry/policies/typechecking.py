@@ -1,8 +1,8 @@
 """Type-checks a ValidatingAdmissionPolicy against the kinds that it matches.
 
-It is accepted all the same, since its expressions may be meant for other kinds. An expression is compiled with the
-object's fields typed as the kind's schema has them (`object.spec.replicas > '1'` compares an integer with a string).
-The warnings are written into the policy's status. Rules with wildcards name no kind and are left out. Source: KEP-3488.
+Each expression is compiled with the field types from the kind's schema, which finds mistakes such as
+`object.spec.replicas > '1'`. Type errors only become warnings in the policy's status, because an expression may be
+meant for another kind. Rules with wildcards are skipped. Source: KEP-3488.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from control.registry.policies.compiled import compile_policy
 from control.registry.resources import Resource
 from control.registry.schemas import Schema
 
-KINDS_MAX: Final = 10  # of a policy that are looked at
+KINDS_MAX: Final = 10  # kinds that are checked per policy
 
 _SCALARS: Final = {
     "string": types.STRING,
@@ -31,51 +31,51 @@ _SCALARS: Final = {
 }
 
 
-def type_of(schema: Schema, known: dict[str, types.Type] | None = None) -> types.Type:
-    """The CEL type of what a schema describes. `known`: of its definitions so far; a recursive reference has the type dyn."""
-    known = {} if known is None else known
+def type_of(schema: Schema, cache: dict[str, types.Type] | None = None) -> types.Type:
+    """Return a schema's CEL type. `cache` holds the types by definition. A recursive reference has the type dyn."""
+    cache = {} if cache is None else cache
     if schema.open:
         return types.DYN
     if not schema.definition:
-        return _type_of(schema, known)
-    if schema.definition not in known:
-        known[schema.definition] = types.DYN
-        known[schema.definition] = _type_of(schema, known)
-    return known[schema.definition]
+        return _type_of(schema, cache)
+    if schema.definition not in cache:
+        cache[schema.definition] = types.DYN
+        cache[schema.definition] = _type_of(schema, cache)
+    return cache[schema.definition]
 
 
-def _type_of(schema: Schema, known: dict[str, types.Type]) -> types.Type:
+def _type_of(schema: Schema, cache: dict[str, types.Type]) -> types.Type:
     match schema.type:
         case "object":
             fields = {
-                escaped: type_of(field.schema, known)
+                escaped: type_of(field.schema, cache)
                 for key, field in schema.fields.items()
                 if (escaped := cel.escaped(key)) is not None
             }
             return types.Type("object", name=schema.name, fields=fields)
         case "map" if schema.item is not None:
-            return types.map_of(types.STRING, type_of(schema.item, known))
+            return types.map_of(types.STRING, type_of(schema.item, cache))
         case "array" if schema.item is not None:
-            return types.list_of(type_of(schema.item, known))
+            return types.list_of(type_of(schema.item, cache))
     return _SCALARS.get(schema.type, types.DYN)
 
 
 def matched_resources(spec: Mapping[str, Any], served: Iterable[Resource]) -> Iterator[Resource]:
-    """The served kinds that a policy's rules name."""
-    known = {(one.group, one.version, one.plural): one for one in served}
+    """Yield the served resources that a policy's rules name, up to KINDS_MAX."""
+    by_name = {(resource.group, resource.version, resource.plural): resource for resource in served}
     seen: set[str] = set()
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
         for group in rule.get("apiGroups") or ():
             for version in rule.get("apiVersions") or ():
                 for plural in rule.get("resources") or ():
-                    found = known.get((group, version, plural))
-                    if found is not None and found.prefix not in seen and len(seen) < KINDS_MAX:
-                        seen.add(found.prefix)
-                        yield found
+                    resource = by_name.get((group, version, plural))
+                    if resource is not None and resource.prefix not in seen and len(seen) < KINDS_MAX:
+                        seen.add(resource.prefix)
+                        yield resource
 
 
 def warnings(spec: Mapping[str, Any], served: Iterable[Resource]) -> list[dict[str, str]]:
-    """Kubernetes' ExpressionWarnings: the field of an expression, and why it can't work on a kind."""
+    """Return a policy's type errors as Kubernetes' ExpressionWarnings."""
     messages: dict[str, list[str]] = {}
     for resource in matched_resources(spec, served):
         errors = ErrorList()

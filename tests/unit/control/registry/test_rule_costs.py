@@ -17,7 +17,7 @@ NUMBERS = {"type": "array", "maxItems": 725, "items": {"type": "integer"}}
 
 def cost_errors(schema: dict[str, Any]) -> list[tuple[str, str]]:
     errors, place = ErrorList(), StructuralSchema.of({"type": "object", "properties": {"x": schema}})
-    check_costs(compile_rules(place, "s", errors, costed=True), "s", errors)
+    check_costs(compile_rules(place, "s", errors, estimate_cost=True), "s", errors)
     return [(cause.field, cause.message) for cause in errors.causes]
 
 
