@@ -20,8 +20,8 @@ from bench.harness import CLOCK, Figure, at_most, raised
 from lab import cluster, hosts
 from lab.topology import Topology
 from steersman import Client
-from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import Node, Service
+from steersman_common.annotations import ANNOUNCED_BY
 
 ADDRESS = "172.29.0.200"
 CLIENTS, PATIENCE_S = 10, 1.0

@@ -26,13 +26,13 @@ from control.ca.files import PkiFolder
 from node.controlplane.credentials import new_key
 from node.controlplane.session import ControlPlane, Handler, Lease
 from node.host.isolation import keep_running
-from steersman._shared.eventloop import EventLoop
-from steersman._shared.limits import allow_all_open_files
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.transport import PATIENT_OPTIONS
 from steersman.types import PartialObject
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.eventloop import EventLoop
+from steersman_common.limits import allow_all_open_files
 
 START_S: Final = 0.2  # from a pod's arrival to its being ready
 LOOK_S: Final = 0.25

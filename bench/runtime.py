@@ -27,7 +27,7 @@ from node.runtime.interface import ContainerKey, ContainerSpec, SandboxSpec
 from node.runtime.oci.cgroups import Cgroups
 from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
-from steersman.images._hosts import Hosts
+from steersman_common.images.hosts import Hosts
 
 CTR_AT_ONCE = 2
 COMMAND = ("sleep", "3600")

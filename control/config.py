@@ -17,7 +17,7 @@ from control.store.encryption import DEFAULT_RESOURCES
 from control.store.etcd import address as etcd_address
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from steersman import quantity
-from steersman._shared.durations import parse_duration
+from steersman_common.durations import parse_duration
 
 EMBEDDED: Final = "embedded"
 BOOTSTRAP_PORT_OFFSET: Final = 2  # node bootstrap is served this far above the gRPC port (node.proto)

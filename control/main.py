@@ -34,10 +34,10 @@ from control.member.clock import SteadyClock
 from control.member.pki import pki
 from control.profile import DEFAULT, PROFILES
 from control.store.encryption import DEFAULT_RESOURCES
-from steersman._shared import logs, memory
-from steersman._shared.limits import allow_all_open_files
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
+from steersman_common import logs, memory
+from steersman_common.limits import allow_all_open_files
 
 log = logging.getLogger("control.main")
 
@@ -445,7 +445,7 @@ def _oidc(flags: dict[str, Any]) -> OidcConfig | None:
 def _serve(config: MemberConfig) -> int:
     # Imported here, so that `pki` and `--help` respond at once.
     from control.watchdog import WATCHDOG  # noqa: PLC0415
-    from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
+    from steersman_common.eventloop import EventLoop  # noqa: PLC0415
 
     allow_all_open_files()
     sys.setswitchinterval(SWITCH_S)

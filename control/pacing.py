@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from control.duplex import Duplex
-from steersman._shared.frames import FRAME_BYTES
+from steersman._streamframes import FRAME_BYTES
 from steersman.clock import Clock
 from steersman.v1.streams_pb2 import StreamFrame
 

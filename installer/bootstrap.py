@@ -11,9 +11,9 @@ import grpc
 
 from installer.host import InstallError
 from node.controlplane import credentials
-from steersman._shared.jointokens import GRPC_PORT, JoinToken
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
+from steersman_cli.machine.jointokens import GRPC_PORT, JoinToken
 
 CONNECT_TIMEOUT_S: Final = 5.0
 CALL_TIMEOUT_S: Final = 15.0

@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from lab.packages import complete_path
-from steersman._shared.files import open_atomically, sync_directory
+from steersman._files import open_atomically, sync_directory
+from steersman_cli.machine.packages import complete_path
 
 FILES: Final = Path(__file__).with_name("files")
 

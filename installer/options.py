@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import click
 
-from steersman.cli.common.durations import DURATION
+from steersman_cli.framework.durations import DURATION
 
 Decorated = TypeVar("Decorated", bound=Callable[..., Any])
 

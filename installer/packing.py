@@ -27,6 +27,8 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 import steersman
+import steersman_cli
+import steersman_common
 import steersman_servers
 from installer.host import InstallError, run
 from installer.hostfacts import PYTHONS
@@ -37,7 +39,7 @@ LOCK_FILE: Final = Path(__file__).with_name("requirements.lock")
 COMPILED_FILE: Final = "COMPILED"  # present once the bytecode exists
 SERVER_PACKAGES: Final = ("control", "node", "net", "lab", "installer", "monitoring", "examples")
 PROGRAMS: Final = {
-    "steer": "from steersman.cli.__main__ import main",
+    "steer": "from steersman_cli.__main__ import main",
     "steer-control": "from steersman_servers import steer_control as main",
     "steer-node": "from steersman_servers import steer_node as main",
 }
@@ -126,7 +128,8 @@ class Release(NamedTuple):
 def _own_code() -> dict[str, Path]:
     """Steersman's packages in the running installation or checkout, by their paths in site-packages."""
     servers = {f"steersman_servers/{name}": steersman_servers.HOME / name for name in SERVER_PACKAGES}
-    return {"steersman": Path(steersman.__file__).parent, **servers}
+    client = {package.__name__: Path(package.__path__[0]) for package in (steersman, steersman_cli, steersman_common)}
+    return client | servers
 
 
 def _installed_dependencies() -> list[Distribution]:

@@ -16,15 +16,14 @@ from control.config import ConfigError
 from installer import hostfacts, services, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
-from lab import packages
 from node.checks import host as host_checks
 from node.checks import ports, runtime
 from node.checks import system as system_checks
 from node.checks.servers import NODE, Server
 from node.pods.checkpoint import NetworkRecord
-from steersman import debian
-from steersman._doctor.findings import Finding, Status, error, problems
 from steersman.clock import SystemClock
+from steersman_cli.machine import debian, packages
+from steersman_common.checks.findings import Finding, Status, error, problems
 
 RIVALS: Final = ("kubelet", "k3s", "k3s-agent", "rke2-server", "rke2-agent", "k0sworker")  # they use VXLAN's port, too
 

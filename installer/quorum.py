@@ -23,9 +23,9 @@ from installer.flags import Flags
 from installer.host import Host, InstallError
 from installer.peers import Peer
 from installer.units import MEMBER
-from steersman.cli.admin.snapshots import most_recent
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin.snapshots import most_recent
 
 
 class Record(msgspec.Struct, frozen=True, rename="camel"):

@@ -33,21 +33,22 @@ from installer.host import Host, InstallError
 from installer.settings import Settings
 from installer.setup import Options, Plan
 from installer.units import AGENT, MEMBER
-from steersman import Client, snapshots
-from steersman._backup import catalog
-from steersman._backup.catalog import Backup
-from steersman._backup.claims import VolumeRestorer
-from steersman._backup.restic import Restic
-from steersman._backup.restore import Outcome, Restorer
-from steersman._backup.selection import of_kind
-from steersman._volumes.listing import list_volumes
-from steersman._volumes.transfer import Progress
+from steersman import Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.config import ClusterConfig
-from steersman.images.cluster_registry import ClusterRegistry
 from steersman.transport import GrpcTransport
 from steersman.types import Node
+from steersman_cli.backup import catalog
+from steersman_cli.backup.catalog import Backup
+from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.restic import Restic
+from steersman_cli.backup.restore import Outcome, Restorer
+from steersman_cli.backup.selection import of_kind
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.volumes.listing import list_volumes
+from steersman_cli.volumes.transfer import Progress
+from steersman_common import snapshots
 
 KUBELET_PORT: Final = 10250
 

@@ -21,8 +21,8 @@ from installer.settings import RANGES, Settings, check_not_reserved
 from installer.units import AGENT, MEMBER
 from node.controlplane import credentials
 from steersman import Client
-from steersman._shared.jointokens import JoinToken
 from steersman.clock import SystemClock, parse_time
+from steersman_cli.machine.jointokens import JoinToken
 
 DEFAULT_CLUSTER: Final = "steersman"
 NODE_TOKEN_TTL_S: Final = 24 * 3600

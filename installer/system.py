@@ -12,8 +12,7 @@ from typing import Final
 
 from installer import services
 from installer.host import FILES, Host, InstallError, run
-from lab import packages
-from steersman import debian
+from steersman_cli.machine import debian, packages
 
 MODULES: Final = ("br_netfilter", "nf_conntrack", "nft_chain_nat", "overlay", "vxlan")
 SYSCTLS: Final[Mapping[str, object]] = {

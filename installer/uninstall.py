@@ -19,11 +19,11 @@ from installer.flags import Flags
 from installer.host import FILES, Host, InstallError, run
 from installer.units import AGENT, MEMBER
 from steersman import Client
-from steersman.cli.admin.drain import drain_node
 from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin.drain import drain_node
 
 
 class Effect(StrEnum):

@@ -11,12 +11,12 @@ from typing import Final
 from control.ca.files import PkiFolder
 from control.identity import MASTERS
 from installer.host import Host
-from lab import contexts, invoker
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
+from steersman_cli.machine import invoker, userfiles
 
 ADMIN: Final = "admin"
 
@@ -45,8 +45,8 @@ def add(host: Host, cluster: str, members: Sequence[str], server: str) -> list[P
             "HTTPS_PROXY and NO_PROXY in /etc/default/steersman-node"
         )
     try:
-        for path in contexts.steer_files(user):
-            with contexts.opened(path, user):
+        for path in userfiles.steer_files(user):
+            with userfiles.opened(path, user):
                 known = configuration.read(path)["clusters"].get(cluster)
                 if known and not _is_ours(path, cluster):
                     raise ConfigError(f"{path} already has another cluster named {cluster!r}")
@@ -68,8 +68,8 @@ def add(host: Host, cluster: str, members: Sequence[str], server: str) -> list[P
 
 def _add_to_kubectl(host: Host, config: ClusterConfig, user: invoker.Invoker) -> Path:
     """Another current context stays, because it may be a production cluster."""
-    path, added = contexts.kubectl_file(user), kubeconfig.document(config)
-    with contexts.opened(path, user):
+    path, added = userfiles.kubectl_file(user), kubeconfig.document(config)
+    with userfiles.opened(path, user):
         present = kubeconfig.read(path)
         if not _is_same_cluster(present, added, config.name):
             raise ConfigError(f"{path} already has another cluster named {config.name!r}")
@@ -96,14 +96,14 @@ def remove(host: Host, cluster: str, server: str) -> None:
     """Remove what `add` wrote. Problems are warnings."""
     user = invoker.current()
     try:
-        for path in contexts.steer_files(user):
-            with contexts.opened(path, user):
+        for path in userfiles.steer_files(user):
+            with userfiles.opened(path, user):
                 if _is_ours(path, cluster):
                     with suppress(FileNotFoundError):
                         shutil.rmtree(_credentials(path, cluster))
                     configuration.forget(cluster, path)
-        path = contexts.kubectl_file(user)
-        with contexts.opened(path, user):
+        path = userfiles.kubectl_file(user)
+        with userfiles.opened(path, user):
             present = kubeconfig.read(path)
             if _endpoint(present, cluster).get("server") == server:
                 kubeconfig.write(path.resolve(), kubeconfig.without(present, cluster))

@@ -26,7 +26,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 # A member's kernel answers within a millisecond, or the member is down. The second round is for a busy machine.
 CONNECT_TIMEOUTS_S = (0.05, 1.0)

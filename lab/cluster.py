@@ -18,8 +18,7 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
-from lab import balancer, cgroups, contexts, hosts, invoker, network, pki
-from lab.output import Progress
+from lab import balancer, cgroups, contexts, hosts, network, pki
 from lab.topology import (
     GRPC_PORT,
     PROMETHEUS_PORT,
@@ -32,10 +31,12 @@ from lab.topology import (
 )
 from node.volumes import diskimage
 from steersman import config as configuration
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
+from steersman_cli.machine import invoker
+from steersman_cli.machine.progress import Progress
 
 # On a slow machine, the starting servers share the CPU and a TLS handshake takes seconds. Repeating it adds to the load.
 CONNECT_TIMEOUT_S: Final = 20.0

@@ -6,19 +6,16 @@ certificate and key, and their own files are written with their permissions, so 
 
 from __future__ import annotations
 
-import errno
 import os
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import replace
-from pathlib import Path
 
-from lab.invoker import Invoker
-from lab.output import Progress
 from lab.topology import LOCALHOST, STATE_ROOT, Topology
 from steersman import config as configuration
 from steersman import kubeconfig
 from steersman.config import ClusterConfig, ConfigError
+from steersman_cli.machine.invoker import Invoker
+from steersman_cli.machine.progress import Progress
+from steersman_cli.machine.userfiles import kubectl_file, opened, steer_files
 
 
 def add(topology: Topology, cluster: ClusterConfig, invoker: Invoker, progress: Progress) -> None:
@@ -99,38 +96,3 @@ def _is_lab(document: kubeconfig.Document, name: str) -> bool:
         entry.get("name"): (entry.get("cluster") or {}).get("server") for entry in document.get("clusters") or ()
     }
     return str(servers.get(name)).startswith(f"https://{LOCALHOST}:") and f"{name}-admin" in _names(document, "users")
-
-
-def steer_files(invoker: Invoker) -> list[Path]:
-    """Root's configuration, then the user's if it is another file."""
-    users_file = Path(invoker.environment.get("STEERSMAN_CONFIG") or invoker.home / ".steersman" / "config.yaml")
-    return list(dict.fromkeys((configuration.default_path(), users_file)))
-
-
-def kubectl_file(invoker: Invoker) -> Path:
-    named = [part for part in invoker.environment.get("KUBECONFIG", "").split(os.pathsep) if part]
-    return Path(named[0]) if named else invoker.home / ".kube" / "config"
-
-
-def _permissions_for(path: Path, invoker: Invoker) -> AbstractContextManager[None]:
-    """The invoker's permissions in their home and wherever they may create the file; else root's."""
-    if path.absolute().is_relative_to(invoker.home):
-        return invoker.permissions()
-    with invoker.permissions(), suppress(OSError):
-        directory = next(parent for parent in path.absolute().parents if parent.exists())
-        if os.access(directory, os.W_OK, effective_ids=True):
-            return invoker.permissions()
-    return nullcontext()
-
-
-@contextmanager
-def opened(path: Path, invoker: Invoker) -> Iterator[None]:
-    """Work on a configuration file with the right user's permissions. Raises ConfigError."""
-    with _permissions_for(path, invoker):
-        try:
-            yield
-        except (OSError, ConfigError) as error:
-            problem = f"cannot write {path}: {error.strerror}" if isinstance(error, OSError) else str(error)
-            if invoker.used_sudo and os.strerror(errno.EACCES) in problem:  # left by an earlier sudo, most often
-                problem += f"; run `sudo chown -R {invoker.name} {path.parent}`, then repeat this command"
-            raise ConfigError(problem) from None

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from lab import cgroups, cluster, invoker, packages, preflight, startup
+from lab import cgroups, cluster, preflight, startup
 from lab import ports as lab_ports
 from lab.topology import LOCALHOST, STATE_ROOT, LabError, Topology
 from node.checks import ports, servers
 from node.checks.system import exists
-from steersman._doctor.findings import Finding, error, ok, warning
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig
+from steersman_cli.machine import invoker, packages
+from steersman_common.checks.findings import Finding, error, ok, warning
 
 
 def check_machine(config: ClusterConfig | None) -> list[Finding]:

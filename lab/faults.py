@@ -15,12 +15,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from lab import cluster, host_init, hosts, network, packages
+from lab import cluster, host_init, hosts, network
 from lab.patience import patience
 from lab.topology import Host, LabError, Topology
-from steersman import debian
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.clock import SystemClock
+from steersman_cli.machine import debian, packages
 
 ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # as a host sees the directory `etc` of its own
 SLOW_DISK: Final = Path(__file__).with_name("slowdisk")

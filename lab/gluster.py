@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import Final
 
 from lab.topology import STORAGE_ADDRESS, LabError
-from steersman import debian
-from steersman._shared.localvolumes import SHARED_PATH
+from steersman_cli.machine import debian
+from steersman_common.localvolumes import SHARED_PATH
 
 PACKAGES: Final = {"glusterd": "glusterfs-server", "glusterfs": "glusterfs-client"}  # by program
 VOLUME: Final = "shared"

@@ -21,7 +21,6 @@ from typing import Any
 
 import steersman_servers
 from lab import cgroups, etcd, gluster, host_init, monitoring, network, restrictions
-from lab.invoker import PROXY_VARIABLES
 from lab.topology import (
     GRPC_PORT,
     PROFILES,
@@ -39,6 +38,7 @@ from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from node.checks import ports
 from node.volumes import freezer
+from steersman_cli.machine.invoker import PROXY_VARIABLES
 
 OPEN_FILES = 65536
 PKI = "/etc/steersman/pki"

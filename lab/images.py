@@ -24,11 +24,11 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from lab import packages
-from steersman.images._client import Client
-from steersman.images._errors import RegistryError
-from steersman.images._platforms import Platform
-from steersman.images._transport import Endpoint
+from steersman_cli.machine import packages
+from steersman_common.images.client import Client
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.platforms import Platform
+from steersman_common.images.transport import Endpoint
 
 MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"
 INDEX_TYPE = "application/vnd.oci.image.index.v1+json"

@@ -19,10 +19,12 @@ from typing import Final
 import click
 
 import steersman
+import steersman_common
 import steersman_servers
 
 CONTROL: Final = steersman_servers.HOME / "control"
 SDK: Final = Path(steersman.__file__).parent
+COMMON: Final = Path(steersman_common.__file__).parent
 LIBRARY: Final = Path(click.__file__)  # stands for all installed dependencies
 MEMBER_MODULES: Final = "steersman_servers, control.main, control.member.member, control.simulation.process"
 
@@ -53,7 +55,7 @@ def private_file() -> Path | None:
 @cache
 def _sources() -> list[Path]:
     """The modules of ours that a member may import."""
-    return [path for package in (CONTROL, SDK) for path in package.rglob("[!.]*.py") if SDK / "cli" not in path.parents]
+    return [path for package in (CONTROL, COMMON, SDK) for path in package.rglob("[!.]*.py")]
 
 
 @cache

@@ -20,7 +20,7 @@ from lab.topology import PROMETHEUS_PORT, Host, LabError, Topology
 from monitoring import installation
 from monitoring.manifests import Settings
 from monitoring.prometheus import configuration
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError

@@ -8,13 +8,13 @@ from ipaddress import IPv4Network
 from itertools import pairwise
 from typing import Final
 
-from lab import packages
-from lab.output import Progress
 from lab.topology import SEGMENT, STATE_ROOT, UPLINK_NETWORK, LabError, Topology
 from node.checks import addresses, host, kernel, limits, resolver, runtime, system
 from node.checks.addresses import Range, Route
-from steersman._doctor.findings import Finding, Status, error, ok, problems
 from steersman.clock import SystemClock
+from steersman_cli.machine import packages
+from steersman_cli.machine.progress import Progress
+from steersman_common.checks.findings import Finding, Status, error, ok, problems
 
 # Memory of an idle host, with some room. A node runs the agent, its DNS server and containerd.
 CONTROL_BYTES: Final = 160 << 20
@@ -57,7 +57,7 @@ def findings(topology: Topology, *, running: bool = False) -> list[Finding]:
 
 
 def _programs(topology: Topology) -> Finding:
-    missing = packages.missing_programs(topology)
+    missing = missing_programs(topology)
     if not missing:
         return ok("programs", "all programs that a lab needs are installed")
     fix = packages.install_command(packages.packages_of(missing))
@@ -112,4 +112,18 @@ def ranges(topology: Topology, routes: Sequence[Route]) -> list[Range]:
         ),
         Range("the lab's host network", SEGMENT, fixed),
         Range("the lab's uplink network", UPLINK_NETWORK, fixed),
+    ]
+
+
+def missing_programs(topology: Topology, *, path: str | None = None) -> list[str]:
+    """The programs that such a lab needs and that are not installed. `path` replaces the PATH."""
+    is_needed = {
+        "etcd": topology.store == "etcd",
+        "slirp4netns": not topology.offline,
+        "prometheus": topology.monitoring,
+    }
+    return [
+        program
+        for program in packages.PROGRAMS
+        if is_needed.get(program, True) and packages.find(program, path) is None
     ]

@@ -14,12 +14,12 @@ from typing import Final, NoReturn
 from lab import cgroups, hosts
 from lab.cluster import CONNECT_TIMEOUT_S
 from lab.host_init import EXIT_MARK
-from lab.output import Progress
 from lab.topology import GRPC_PORT, LOCALHOST, LabError, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman.v1 import cluster_pb2
+from steersman_cli.machine.progress import Progress
 
 POLL_S: Final = 0.02
 WATCH_S: Final = 0.2

@@ -18,8 +18,8 @@ from lab.images import BuiltImage, File
 from lab.topology import LAB_REGISTRY, REGISTRY_ADDRESS, REGISTRY_PORT, LabError, Topology
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman.images.cluster_registry import ClusterRegistry
-from steersman.images.reference import Reference, parse
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images.reference import Reference, parse
 
 REGISTRY_START_S = 30.0  # it answers within a fraction of a second unless the machine is busy
 BUSYBOX_TAGS = ("latest", "1.36")

@@ -11,13 +11,13 @@ import asyncio
 import shutil
 
 from lab import cgroups, cluster, etcd, hosts, network, pki, readiness
-from lab.output import Progress
 from lab.patience import patience
 from lab.topology import RAFT_PORT, Host, LabError, Topology
-from steersman._volumes import removal
-from steersman._volumes.listing import list_volumes
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman_cli.machine.progress import Progress
+from steersman_cli.volumes import removal
+from steersman_cli.volumes.listing import list_volumes
 
 CATCH_UP_S = 0.2  # between checks of a member that is catching up
 

@@ -8,9 +8,9 @@ from control.ca.certificates import CertificateError
 from control.ca.files import PkiFolder
 from control.store import recovery
 from lab.topology import RAFT_PORT, LabError, Topology
-from steersman import snapshots
-from steersman._backup import catalog
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_cli.backup import catalog
+from steersman_common import snapshots
 
 PKI, STATE = catalog.PKI, catalog.STATE
 

@@ -20,8 +20,8 @@ from typing import Any, Final
 import steersman_servers
 from lab import installation
 from lab.topology import LabError
-from steersman._shared import seccomp
-from steersman._shared.seccomp import Argument, Rule
+from steersman import _seccomp as seccomp
+from steersman._seccomp import Argument, Rule
 
 DEFINITION: Final = steersman_servers.HOME / "control" / "member" / "restrictions.conf"
 GROUPS_FILE: Final = Path(__file__).with_name("syscall-groups.txt")

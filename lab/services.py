@@ -34,14 +34,14 @@ from net.services.datagrams import Datagrams
 from net.services.endpointslicecache import SERVICE_LABEL
 from net.services.rules import source_ranges, targets_of
 from steersman._reconciliation.events import EventRecorder, reference
-from steersman._shared import logs
-from steersman._shared.annotations import PUBLISH_ON_LOCALHOST
 from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.types import EndpointSlice, Node, Pod, Service
+from steersman_common import logs
+from steersman_common.annotations import PUBLISH_ON_LOCALHOST
 
 log = logging.getLogger("lab.services")
 

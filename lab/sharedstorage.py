@@ -13,9 +13,9 @@ from typing import Final
 from lab import hosts
 from lab.gluster import VOLUME
 from lab.topology import Host, LabError, Topology
-from steersman._shared.localvolumes import SHARED_PATH, shared_class
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
+from steersman_common.localvolumes import SHARED_PATH, shared_class
 
 BRICK: Final = "/var/lib/steersman/shared"  # on the host that has the disk
 POLL_S: Final = 0.1

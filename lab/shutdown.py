@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from lab import cgroups, cluster, hosts
-from lab.output import Progress
 from lab.topology import Topology
 from steersman.clock import SystemClock
+from steersman_cli.machine.progress import Progress
 
 GRACE_S: Final = 30.0  # Kubernetes' default for a pod
 POLL_S: Final = 0.05

@@ -33,14 +33,14 @@ from lab import (
     restrictions,
     sharedstorage,
 )
-from lab.invoker import Invoker
-from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LOCALHOST, PROMETHEUS_PORT, LabError, Topology
 from lab.uplink import httpproxy as proxy
 from lab.uplink import nodes, router
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
+from steersman_cli.machine.invoker import Invoker
+from steersman_cli.machine.progress import Progress
 
 Settings = Mapping[str, Any]  # the fields of a Topology that the user has given
 

@@ -4,7 +4,7 @@ A lab is a set of hosts on one machine. Each host is a network namespace with a 
 cgroup of its own; they meet on one Ethernet segment, a bridge in a namespace that is the lab's switch:
 
     172.29.0.1   the switch itself: from here the balancer reaches the members; an online lab's router and nameserver
-    172.29.0.2   a registry, only beside the bare hosts of `lab.bare_hosts`
+    172.29.0.2   a registry, only beside the bare hosts of the installer's tests
     172.29.0.3   monitoring: Prometheus, where the lab has one
     172.29.0.4   storage: what nodes share, where the lab has it
     172.29.0.11  control-1, control-2, …

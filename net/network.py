@@ -65,12 +65,12 @@ from net.services.healthcheck import HealthCheck, check_of
 from net.services.modes import ServiceProxy
 from net.services.rules import balancer_addresses, host_port_rules
 from net.view import HostNetwork, NetworkView, OpenPort, PolicyView, Protection
-from steersman._shared.annotations import ANNOUNCED_BY
-from steersman._shared.labels import ZONE_LABEL
-from steersman._shared.logs import fields
 from steersman.clock import Clock
 from steersman.types import Node
 from steersman.types.core import ContainerPort
+from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.labels import ZONE_LABEL
+from steersman_common.logs import fields
 
 log = logging.getLogger(__name__)
 

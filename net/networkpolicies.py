@@ -14,8 +14,8 @@ that comes or goes, wherever it runs, is a few elements.
 
 Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own
 pods, and they reach it. Connections that are open are checked again when what allowed them may have changed
-(`PolicySnapshot`). The other nodes' proxies are in the sets as `steersman._shared.ingressproxy` says.
-Source: the NetworkPolicy API; its meaning is modelled in `steersman._shared.networkpolicies`.
+(`PolicySnapshot`). The other nodes' proxies are in the sets as `steersman_common.ingressproxy` says.
+Source: the NetworkPolicy API; its meaning is modelled in `steersman_common.networkpolicies`.
 """
 
 from __future__ import annotations
@@ -29,8 +29,10 @@ from net.kernel.conntrack import Entry
 from net.kernel.mesh import INBOUND
 from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
 from net.view import PolicyView
-from steersman._shared import ingressproxy
-from steersman._shared.networkpolicies import (
+from steersman.types import Namespace
+from steersman.types.core import ContainerPort
+from steersman_common import ingressproxy
+from steersman_common.networkpolicies import (
     DIRECTIONS,
     EGRESS,
     INGRESS,
@@ -43,8 +45,6 @@ from steersman._shared.networkpolicies import (
     evaluate,
     read,
 )
-from steersman.types import Namespace
-from steersman.types.core import ContainerPort
 
 log = logging.getLogger(__name__)
 

@@ -35,8 +35,8 @@ from operator import attrgetter
 
 from net.ipam import gateway
 from net.view import HostNetwork
-from steersman._shared.podencryption import PublicKeys, published_keys
 from steersman.types import Node
+from steersman_common.podencryption import PublicKeys, published_keys
 
 BRIDGE = "st-br0"
 TUNNEL = "st-vx0"

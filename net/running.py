@@ -18,8 +18,8 @@ from net.networkpolicies import NetworkPolicies, PolicySnapshot
 from net.plan import Underlay
 from net.selftest import SelfTest
 from net.view import HostNetwork
-from steersman._shared.cancellation import cancel_and_wait
-from steersman._shared.logs import fields
+from steersman_common.cancellation import cancel_and_wait
+from steersman_common.logs import fields
 
 log = logging.getLogger(__name__)
 

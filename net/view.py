@@ -107,7 +107,7 @@ class NetworkView:
 
     `namespaces` (names) lets DNS tell an empty namespace from one that does not exist; left out, a namespace exists
     when it has a Service. `policies` is what NetworkPolicies need. `mesh` has the Services that are in it and how
-    (`steersman._shared.mesh`), while this node's proxy serves it. `proxy_ports` are those on which the proxy listens for
+    (`steersman_common.mesh`), while this node's proxy serves it. `proxy_ports` are those on which the proxy listens for
     Ingresses and Gateways. `node_endpoints` has the Services that are served at this node's own addresses.
     """
 

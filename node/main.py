@@ -43,8 +43,8 @@ from node.runtime.oci.handlers import find_program
 from node.runtime.runtime import ContainerdRuntime
 from node.runtime.stdio import standby
 from node.volumes.csi import manager as csi
-from steersman._shared import logs, memory
 from steersman.clock import SystemClock, SystemEntropy
+from steersman_common import logs, memory
 
 log = logging.getLogger("node")
 
@@ -273,7 +273,7 @@ def run(
         podlogs.bind_mount(config.logs_dir)
         listeners.open(data_dir, has_joined=IdentityFile(data_dir).load() is not None)
         config = replace(config, kubelet_port=listeners.kubelet_port)
-        from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
+        from steersman_common.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
             runner.run(

@@ -17,9 +17,9 @@ from node.pressure.settings import MEMORY, STORAGE, PressureSettings
 from node.registration import Registration
 from node.runtime.interface import Image
 from steersman import quantity
-from steersman._shared import podencryption
-from steersman._shared.nodebalancer import PORTS_IN_USE, format_ports
 from steersman.version import KUBERNETES_VERSION, VERSION
+from steersman_common import podencryption
+from steersman_common.nodebalancer import PORTS_IN_USE, format_ports
 
 MAX_PODS = 110  # the kubelet's default
 MAX_IMAGES = 50  # reported, the largest first, as the kubelet's

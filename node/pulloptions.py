@@ -13,7 +13,7 @@ from node.runtime.images.imagecache import DEFAULT_LIMIT_BYTES, ImageCache
 from node.runtime.images.sources import PullSettings
 from steersman import quantity
 from steersman.clock import SystemClock
-from steersman.images._hosts import DEFAULT_DIRECTORIES, Hosts
+from steersman_common.images.hosts import DEFAULT_DIRECTORIES, Hosts
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 import click
 
-from steersman._shared.names import label_value, qualified_name
-from steersman._shared.nodelabels import may_label
+from steersman_common.names import label_value, qualified_name
+from steersman_common.nodelabels import may_label
 
 TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 

@@ -19,9 +19,9 @@ from node.dataplane import DataPlane
 from node.devices.registry import DeviceCount
 from node.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from node.pods.host import PodHost
-from steersman._shared import podencryption
-from steersman._shared.nodebalancer import PORTS_IN_USE
 from steersman.clock import rfc3339
+from steersman_common import podencryption
+from steersman_common.nodebalancer import PORTS_IN_USE
 
 log = logging.getLogger(__name__)
 

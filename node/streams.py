@@ -36,7 +36,7 @@ from node.runtime.interface import (
     log_directory,
 )
 from node.volumes.transfer.streams import VolumeStreams
-from steersman._shared.frames import FRAME_BYTES, FrameQueue, let_fill
+from steersman._streamframes import FRAME_BYTES, FrameQueue, let_fill
 from steersman.clock import Clock, parse_time
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2

@@ -49,7 +49,7 @@ NO_ROOT_BYTECODE: Final = (
     "import os, sys; sys.dont_write_bytecode |= os.geteuid() == 0 and os.stat(sys.prefix).st_uid != 0\n"
 )
 # Importing these compiles the parts of the libraries that are used, which is a fraction of what is installed.
-PROGRAMS: Final = ("control.main, control.member.member", "node.main, node.agent, net.dns.process, lab.cli")
+PROGRAMS: Final = ("control.main, control.member.member", "node.main, node.agent, net.dns.process, lab.commands")
 
 
 def say(message: str) -> None:
@@ -143,7 +143,10 @@ def install(extras: list[str]) -> None:
 
 def compile_bytecode() -> None:
     """Compile once what every process of a lab would otherwise compile for itself."""
-    commands = [["-m", "compileall", "-qq", "sdk/steersman", "lab"], *(["-c", f"import {names}"] for names in PROGRAMS)]
+    commands = [
+        ["-m", "compileall", "-qq", "sdk/steersman", "common", "cli", "lab"],
+        *(["-c", f"import {names}"] for names in PROGRAMS),
+    ]
     for process in [subprocess.Popen([PYTHON, *command]) for command in commands]:
         process.wait()
 

@@ -44,5 +44,9 @@ class StubsBuildHook(BuildHookInterface[Any]):
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         here = Path(self.root)
-        include = here / "proto" if (here / "proto").is_dir() else here.parent / "proto"
+        root = here if (here / "proto").is_dir() else here.parent  # a source archive has its own copies
+        include = root / "proto"
+        if self.target_name == "wheel" and version == "standard":
+            for part in ("cli", "common"):
+                build_data["force_include"][str(root / part / f"steersman_{part}")] = f"steersman_{part}"
         generate(include, "steersman/**/*.proto", here)

@@ -73,17 +73,17 @@ def end(server: subprocess.Popen[bytes]) -> None:
 
 
 def import_commands() -> None:
-    from steersman.cli.main import COMMANDS
+    from steersman_cli.main import COMMANDS
 
     for module in set(COMMANDS.values()):
-        import_module(f"steersman.cli.{module}")
-    for module in ("steersman_servers", "lab.cli", "lab.faults"):
+        import_module(f"steersman_cli.commands.{module}")
+    for module in ("steersman_servers", "lab.commands", "lab.faults"):
         import_module(module)
 
 
 def serve(listener: socket.socket) -> None:
     """Fork for each client."""
-    from steersman.cli.main import run
+    from steersman_cli.main import run
 
     import_commands()
     gc.freeze()

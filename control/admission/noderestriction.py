@@ -16,8 +16,8 @@ from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from control.identity import NODE_PREFIX
-from steersman._shared.nodelabels import may_label
 from steersman.errors import ApiError, not_found
+from steersman_common.nodelabels import may_label
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that shows a static one

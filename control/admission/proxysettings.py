@@ -14,9 +14,9 @@ from control.ingress.nginx import globalsettings
 from control.ingress.nginx.annotations import settings_of
 from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import DOMAIN, RESERVED_HOSTS
-from steersman._shared.destinations import ALLOWED_CIDRS
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
+from steersman_common.destinations import ALLOWED_CIDRS
 
 
 def validate(request: Request, _view: View) -> ApiError | None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from control.admission.chain import DELETE, Request, View
-from steersman._shared import tracing
 from steersman.errors import ApiError
+from steersman_common import tracing
 
 
 def validate(request: Request, view: View) -> ApiError | None:

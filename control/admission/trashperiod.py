@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from control.admission.chain import DELETE, Request, View
-from steersman._shared.durations import parse_duration
-from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER
-from steersman._shared.trash import PERIOD, SETTINGS_NAMESPACE
 from steersman.errors import ApiError
+from steersman_common.durations import parse_duration
+from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
+from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE
 
 
 def validate(request: Request, _view: View) -> ApiError | None:

@@ -7,7 +7,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Protocol
 
-from steersman._shared.cancellation import cancel_and_wait
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger("control.leadership")
 

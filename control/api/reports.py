@@ -27,10 +27,10 @@ from control.api.simulations import Settings
 from control.identity import Caller
 from control.store.encryption import is_encrypted
 from control.store.history import History
-from steersman.changes import LAST_APPLIED
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
 from steersman.frames import framed
+from steersman_common.changes import LAST_APPLIED
 
 FORMAT: Final = 1
 DEFAULT_SINCE: Final = "10m"

@@ -24,7 +24,7 @@ from pathlib import Path
 from control.ca import encryption_keys, service_account_keys
 from control.ca.certificates import CertificateAuthority, CertificateError, CertificatePair
 from control.store.encryption import EncryptionKey
-from steersman._shared.files import open_atomically
+from steersman._files import open_atomically
 from steersman.clock import Clock
 
 

@@ -18,7 +18,7 @@ from collections.abc import AsyncIterator, Collection
 from pathlib import Path
 from typing import Final
 
-from steersman._shared.files import sync_directory
+from steersman._files import sync_directory
 from steersman.clock import Clock, Entropy
 
 CHUNK_BYTES: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond

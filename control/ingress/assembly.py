@@ -14,8 +14,8 @@ from control.ingress.gateway.translation import Outcome
 from control.ingress.ingresses import TranslatedIngress
 from control.ingress.ownership import Ownership
 from control.ingress.ports import merged
-from steersman._shared import mesh
 from steersman.types.proxy import ClientSettings, Port, Route
+from steersman_common import mesh
 
 Tables = dict[str, list[rules.Rule]]
 

@@ -42,15 +42,15 @@ from control.watchdog import WATCHDOG
 from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import EventRecorder, reference
-from steersman._shared import mesh
-from steersman._shared.cancellation import is_cancelled
-from steersman._shared.networkpolicies import ParsedNetworkPolicy
 from steersman.clock import Clock, rfc3339
 from steersman.types import ConfigMap, ObjectMeta
 from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman.v1 import objects_pb2 as pb
+from steersman_common import mesh
+from steersman_common.cancellation import is_cancelled
+from steersman_common.networkpolicies import ParsedNetworkPolicy
 
 log = logging.getLogger(__name__)
 

@@ -15,8 +15,8 @@ from control.ingress.gateway.references import Lookup
 from control.ingress.gateway.views import API_VERSION, Gateway
 from control.ingress.proxyservice import ServicePort
 from steersman import ApiError, AsyncClient
-from steersman._shared import mesh
 from steersman.types.proxy import Port
+from steersman_common import mesh
 
 GATEWAY_NAME: Final = "gateway.networking.k8s.io/gateway-name"  # the label of GEP-1762
 MAX_LABEL_VALUE: Final = 63

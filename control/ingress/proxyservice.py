@@ -14,8 +14,8 @@ import msgspec
 
 from control.sessions.documents import Document
 from steersman import ApiError, AsyncClient
-from steersman._shared.nodebalancer import PROXY_SERVICE
 from steersman.types.proxy import Port
+from steersman_common.nodebalancer import PROXY_SERVICE
 
 KEY: Final = PROXY_SERVICE
 NAMESPACE, NAME = KEY.split("/")

@@ -24,12 +24,12 @@ from control.ingress.claims import PASSTHROUGH, Claim, digest
 from control.ingress.gateway.references import INVALID_BACKEND, Lookup
 from control.ingress.nginx.values import REFUSED
 from control.ingress.rules import ALL, Rule
-from steersman._shared import destinations, networkpolicies
-from steersman._shared.networkpolicies import EGRESS, INGRESS, Block, Group, ParsedNetworkPolicy, Party
 from steersman.selectors import EVERYTHING
 from steersman.types import KubeObject, ObjectMeta, Service
 from steersman.types.networking import PodPeer
 from steersman.types.proxy import AddressBlock, Backend, Chain, Port, Route
+from steersman_common import destinations, networkpolicies
+from steersman_common.networkpolicies import EGRESS, INGRESS, Block, Group, ParsedNetworkPolicy, Party
 
 MAX_ALIASES: Final = 4  # ExternalName Services that name each other
 # [POD.]SERVICE.NAMESPACE[.svc[.DOMAIN]], as a pod's resolver would complete it

@@ -16,7 +16,7 @@ import msgspec
 
 from control.store.history import History, PastWrite
 from control.store.interface import Cause, CompactedError
-from steersman.changes import Change, changes
+from steersman_common.changes import Change, changes
 
 CHAIN_LIMIT: Final = 16  # a typical chain has five links: apply, Deployment, ReplicaSet, scheduler and agent
 

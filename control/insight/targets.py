@@ -27,7 +27,7 @@ import msgspec
 
 from control.insight.state.collector import CACHE_TTL_S, Stored
 from control.insight.state.families import Document, controller
-from steersman.changes import LAST_APPLIED
+from steersman_common.changes import LAST_APPLIED
 
 Labels = dict[str, str]
 Group = dict[str, Any]  # {"targets": [ADDRESS], "labels": {…}}

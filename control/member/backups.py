@@ -23,11 +23,10 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 from control.config import EMBEDDED, MemberConfig
 from control.registry import REGISTRY
 from control.store.interface import Store, StoreError
-from steersman import snapshots
-from steersman._shared import backups
 from steersman.clock import Clock, parse_time
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
+from steersman_common import backups, snapshots
 
 log = logging.getLogger("control.snapshots")
 

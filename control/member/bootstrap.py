@@ -33,11 +33,11 @@ from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import DEFAULT_CLASS, is_default
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
-from steersman._shared import nodebalancer, trash
-from steersman._shared.localvolumes import PROVISIONER
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document
+from steersman_common import nodebalancer, trash
+from steersman_common.localvolumes import PROVISIONER
 
 log = logging.getLogger("control.bootstrap")
 

@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from control.store.interface import StoreError
-from steersman._shared.cancellation import is_cancelled
 from steersman.errors import ApiError
+from steersman_common.cancellation import is_cancelled
 
 log = logging.getLogger("control.member")
 

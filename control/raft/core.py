@@ -61,8 +61,8 @@ from control.raft.messages import (
 from control.raft.quorum import VoteResult, committed_index, has_majority, vote_result
 from control.raft.reads import ReadQueue
 from control.raft.tracker import Progress, ProgressState
-from steersman._shared.logs import fields
 from steersman.clock import Entropy
+from steersman_common.logs import fields
 
 logger = logging.getLogger(__name__)
 

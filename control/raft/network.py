@@ -26,8 +26,8 @@ from control.raft.peer import Peer
 from control.raft.servicer import Servicer
 from control.raft.stream import Listener
 from control.raft.transport import Receiver
-from steersman._shared.logs import fields
 from steersman.clock import Entropy
+from steersman_common.logs import fields
 
 logger = logging.getLogger(__name__)
 

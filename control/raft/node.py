@@ -57,8 +57,8 @@ from control.raft.proposals import Proposals
 from control.raft.status import describe, disk_space_message, explain
 from control.raft.transport import Transport
 from control.raft.wal import NO_ROOM, Wal
-from steersman._shared.logs import fields
 from steersman.clock import Clock, Entropy
+from steersman_common.logs import fields
 
 __all__ = ["Entry", "LeaderState", "NotLeaderError", "RaftConfig", "RaftNode", "StateMachine", "TlsFiles"]
 

@@ -22,8 +22,8 @@ from control.raft.interface import RaftConfig, TlsFiles
 from control.raft.messages import Append, AppendResponse, Message, size
 from control.raft.metrics import RaftMetrics
 from control.raft.transport import Receiver
-from steersman._shared.logs import fields
 from steersman.clock import Entropy
+from steersman_common.logs import fields
 
 logger = logging.getLogger(__name__)
 

@@ -9,8 +9,8 @@ import datetime as dt
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from steersman._shared.durations import human_duration
 from steersman.clock import parse_time
+from steersman_common.durations import human_duration
 
 if TYPE_CHECKING:
     from control.registry.resources import Resource

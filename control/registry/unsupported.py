@@ -13,7 +13,7 @@ from functools import cache
 from typing import Any, Final
 
 from control.registry.resources import Document, Resource
-from steersman._shared.intree import DRIVERS
+from steersman_common.intree import DRIVERS
 
 _CONTAINER: Final = (
     "env[].valueFrom.fileKeyRef",

@@ -34,7 +34,6 @@ from control.views import Pod
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import Recorder
-from steersman._shared.localvolumes import SELECTED_NODE
 from steersman.clock import Clock, rfc3339
 from steersman.types import Namespace, Node
 from steersman.types.core import ObjectReference
@@ -50,6 +49,7 @@ from steersman.types.storage import (
     VolumeAttachment,
 )
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.localvolumes import SELECTED_NODE
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,6 @@ from typing import Any, Final
 
 from control.scheduler.pod import PodInfo
 from steersman import quantity
-from steersman._shared.localvolumes import PROVISIONER
 from steersman.selectors import from_label_selector
 from steersman.types.storage import (
     CSIDriver,
@@ -21,6 +20,7 @@ from steersman.types.storage import (
     StorageClass,
     VolumeAttachment,
 )
+from steersman_common.localvolumes import PROVISIONER
 
 WAIT: Final = "WaitForFirstConsumer"
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # its volumes are made by hand

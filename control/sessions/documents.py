@@ -13,18 +13,18 @@ from typing import ClassVar, Self
 import msgspec
 from msgspec import field
 
-from steersman._shared import podencryption
-from steersman._shared.containeroptions import HEALTHY
-from steersman._shared.labels import ZONE_LABEL
-from steersman._shared.localvolumes import node_of
-from steersman._shared.networkpolicies import NOBODY, ParsedNetworkPolicy, read
-from steersman._shared.trash import TrashedVolume
-from steersman.references import claim_names, config_map_names, secret_names
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.core import NodeAddress
 from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from steersman_common import podencryption
+from steersman_common.containeroptions import HEALTHY
+from steersman_common.labels import ZONE_LABEL
+from steersman_common.localvolumes import node_of
+from steersman_common.networkpolicies import NOBODY, ParsedNetworkPolicy, read
+from steersman_common.references import claim_names, config_map_names, secret_names
+from steersman_common.trash import TrashedVolume
 
 AGENT_CONDITIONS = frozenset(
     {

@@ -19,11 +19,11 @@ from control.sessions.documents import NodeDocument
 from control.sessions.follower import key_prefix
 from control.store.interface import Store
 from steersman._reconciliation.events import Recorder
-from steersman._shared.clusteridentity import foreign_cluster
 from steersman.clock import parse_time
 from steersman.types import Namespace, ObjectMeta
 from steersman.types.core import ObjectReference
 from steersman.v1 import node_pb2
+from steersman_common.clusteridentity import foreign_cluster
 
 log = logging.getLogger(__name__)
 

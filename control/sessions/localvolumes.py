@@ -10,12 +10,12 @@ import asyncio
 import logging
 
 from control.sessions.feed import Feeds
-from steersman._shared import localvolumes as local
-from steersman._shared.trash import TrashedVolume
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.quantity import parse
 from steersman.v1 import node_pb2
+from steersman_common import localvolumes as local
+from steersman_common.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

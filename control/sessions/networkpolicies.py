@@ -14,7 +14,7 @@ from typing import Final
 from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
 from control.sessions.published import PodPeerDocument, document
 from steersman import Cache
-from steersman._shared.networkpolicies import Group, ParsedNetworkPolicy
+from steersman_common.networkpolicies import Group, ParsedNetworkPolicy
 
 KINDS: Final = (NetworkPolicyDocument.KIND, PodPeerDocument.KIND)
 

@@ -9,12 +9,12 @@ import msgspec
 
 from control.sessions.documents import NodeDocument
 from control.sessions.reports import node_status_request
-from steersman._shared.labels import NODE_RESTRICTION
-from steersman._shared.nodelabels import may_label
 from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, bad_request, forbidden
 from steersman.types import Node
+from steersman_common.labels import NODE_RESTRICTION
+from steersman_common.nodelabels import may_label
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import grpc.aio
 
 from control.sessions.streams import METHODS, OPEN_TIMEOUT_S, SESSION_WAIT_S, Frame
-from steersman._shared.frames import FrameQueue
+from steersman._streamframes import FrameQueue
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import streams_pb2, streams_pb2_grpc
 

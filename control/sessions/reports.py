@@ -27,14 +27,14 @@ from control.sessions.localvolumes import LocalVolumeReports
 from control.sessions.podstatus import final_status, merged_status
 from control.sessions.storage import NodeDrivers, expanded_claim
 from control.timeslice import TimeSlice
-from steersman._shared import podencryption
-from steersman._shared.nodebalancer import PORTS_IN_USE
 from steersman.client import AsyncClient, WriteResult
 from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, conflict, forbidden, not_found
 from steersman.types import Event, Pod
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_common import podencryption
+from steersman_common.nodebalancer import PORTS_IN_USE
 
 log = logging.getLogger(__name__)
 

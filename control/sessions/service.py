@@ -45,11 +45,11 @@ from control.sessions.settings import SessionSettings
 from control.sessions.streams import POLL_INTERVAL_S, Frame, Target, follower_of, target_of
 from control.store.interface import Store, StoreError
 from steersman._reconciliation.events import EventRecorder
-from steersman._shared import mesh
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
+from steersman_common import mesh
 
 log = logging.getLogger(__name__)
 

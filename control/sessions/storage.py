@@ -11,11 +11,11 @@ import msgspec
 
 from control.sessions.documents import ClaimDocument, NodeDocument
 from control.sessions.feed import Feeds
-from steersman._shared.nodelabels import may_label
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, forbidden
 from steersman.types import Node
 from steersman.v1 import node_pb2
+from steersman_common.nodelabels import may_label
 
 log = logging.getLogger(__name__)
 

@@ -26,7 +26,7 @@ from control.sessions.documents import PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.sessions.sessions import Sessions
-from steersman._shared.frames import FrameQueue
+from steersman._streamframes import FrameQueue
 from steersman.clock import Entropy
 from steersman.errors import ApiError, bad_request, not_found, unavailable
 from steersman.types.core import Pod

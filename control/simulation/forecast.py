@@ -18,8 +18,8 @@ from control.registry import Registry, Resource
 from control.simulation import damage
 from control.store.interface import KeyValue
 from steersman import quantity
-from steersman.changes import changes
 from steersman.v1 import objects_pb2, simulation_pb2
+from steersman_common.changes import changes
 
 Document = dict[str, Any]
 Thing = simulation_pb2.Forecast.Thing

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import json
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -34,12 +35,12 @@ from control.simulation.loop import SimulatedLoop
 from control.store import snapshot
 from control.store.interface import Cause, Delete, Put, StoreError, Txn
 from control.store.mvcc import to_datetime
-from steersman.cli.common.output import print_json, print_line
 from steersman.clock import ManualClock
 from steersman.frames import read_frame
-from steersman.images.packing import unpacked
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.images.packing import unpacked
+from steersman_common.terminal import printable
 
 WRITES: Final = {"create": "Create", "update": "Update", "patch": "Patch", "delete": "Delete", "apply": "Apply"}
 STEP_S: Final = 1e-5  # on the replay's clock: time for all controllers to make their decisions
@@ -265,33 +266,32 @@ def main() -> None:
     if output == "decisions":
         sys.stdout.write(transcript)
     elif output == "json":
-        print_json(
-            {
-                "version": report.header.version,
-                "since": report.header.since,
-                "revision": report.revision,
-                "decisions": len(report.decisions),
-                "digest": f"sha256:{digest}",
-                "written": len(report.written),
-                "others": [msgspec.to_builtins(one) for one in others],
-            }
-        )
+        summary = {
+            "version": report.header.version,
+            "since": report.header.since,
+            "revision": report.revision,
+            "decisions": len(report.decisions),
+            "digest": f"sha256:{digest}",
+            "written": len(report.written),
+            "others": [msgspec.to_builtins(one) for one in others],
+        }
+        print(json.dumps(summary, indent=2))
     else:
-        _print_report(report, digest, others)
+        print(printable("\n".join(_report_lines(report, digest, others))))
 
 
-def _print_report(report: Replay, digest: str, others: Sequence[Written]) -> None:
-    print_line(f"revisions {report.header.since + 1} to {report.revision} of version {report.header.version}")
+def _report_lines(report: Replay, digest: str, others: Sequence[Written]) -> Iterator[str]:
+    yield (f"revisions {report.header.since + 1} to {report.revision} of version {report.header.version}")
     for actor, count in sorted(Counter(one.actor for one in report.decisions).items()):
-        print_line(f"  {actor}: {count} decisions")
-    print_line(f"digest of all decisions (identical on every machine): sha256:{digest}")
+        yield (f"  {actor}: {count} decisions")
+    yield (f"digest of all decisions (identical on every machine): sha256:{digest}")
     same = len(report.written) - len(others)
-    print_line(f"the replay reproduced {same} of the {len(report.written)} writes that they made in the cluster")
+    yield (f"the replay reproduced {same} of the {len(report.written)} writes that they made in the cluster")
     for one in others[:WRITES_SHOWN]:
         place = f" on {one.node}" if one.node else ""
-        print_line(
+        yield (
             f"  not reproduced: {one.actor} wrote {one.resource} {one.namespace}/{one.name}{place} at revision "
             f"{one.revision}"
         )
     if len(others) > WRITES_SHOWN:
-        print_line(f"  and {len(others) - WRITES_SHOWN} more: use -o json to list them")
+        yield (f"  and {len(others) - WRITES_SHOWN} more: use -o json to list them")

@@ -67,8 +67,8 @@ from control.store.interface import (
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Version, validate
 from control.store.watch import Watcher
-from steersman._shared.cancellation import cancel_and_wait
 from steersman.clock import Clock, Entropy
+from steersman_common.cancellation import cancel_and_wait
 
 GIB = 1 << 30
 QUOTA_BYTES = 2 * GIB  # of live keys and values: all of it is in memory, and a snapshot of it must fit the disk twice

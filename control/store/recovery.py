@@ -43,7 +43,7 @@ from control.store import commands
 from control.store.interface import StoreError
 from control.store.mvcc import Mvcc
 from control.store.rebase import rebase
-from steersman._shared.files import sync_directory
+from steersman._files import sync_directory
 
 LOG, NEW_LOG, REPLACED_LOG, KEPT_LOG = "raft", "raft.new", "raft.replaced", "raft.before-"  # in a data directory
 MAX_LISTED_WRITES: Final = 20  # uncommitted writes that are listed one by one

@@ -84,7 +84,7 @@ export const get = async (path, options) => (await ask(path, options)).json()
 // What only this page asks: see control/api/rest/ui.py.
 export const call = (name, asked = {}) => get(`api/${name}?${new URLSearchParams(asked)}`)
 
-// What `steer ui` answers itself: see sdk/steersman/cli/insight/dashboardcalls.py.
+// What `steer ui` answers itself: see cli/steersman_cli/commands/insight/dashboardcalls.py.
 export const local = async (name, body) =>
   (await send(`local/${name}`, { method: 'POST', headers: bearer(key), body: JSON.stringify(body) })).json()
 

@@ -21,7 +21,7 @@ from typing import Final
 
 import msgspec
 
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.version import VERSION
 
 log = logging.getLogger(__name__)

@@ -13,11 +13,11 @@ from lab import faults
 from lab.drill.applications import Document
 from lab.drill.lostdisk import CLOCK, POD, database, eventually
 from lab.drill.verdict import Promise
-from lab.output import Progress
 from lab.topology import Host, LabError, Topology
 from steersman import Client
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.machine.progress import Progress
 
 DISK_HEADROOM_BYTES: Final = 200 << 20  # well above a lab's eviction threshold
 ROW_BYTES: Final = 4096

@@ -15,7 +15,6 @@ from lab.drill import filldisk
 from lab.drill.applications import Document
 from lab.drill.lostdisk import CLOCK, eventually
 from lab.drill.verdict import Promise, Verdict
-from lab.output import Progress
 from lab.topology import LabError, Topology
 from node.metrics.host import Host
 from node.runtime.oci.cgroups import memory_limit_file
@@ -23,6 +22,7 @@ from steersman import ApiError, Client
 from steersman.clock import SystemEntropy
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.machine.progress import Progress
 
 NAME: Final = "full-node"
 ROWS: Final = 1000

@@ -16,18 +16,18 @@ from typing import Final
 from lab import faults
 from lab.drill.applications import Document, stateful_set
 from lab.drill.verdict import Promise, Verdict
-from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LabError, Topology
 from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman import ApiError, Client
-from steersman._shared import localvolumes
-from steersman._volumes import recovery
-from steersman._volumes.listing import MISSING, list_volumes
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.machine.progress import Progress
+from steersman_cli.volumes import recovery
+from steersman_cli.volumes.listing import MISSING, list_volumes
+from steersman_common import localvolumes
 
 NAME: Final = "lost-disk"
 ROWS: Final = 1000

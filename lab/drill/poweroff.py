@@ -16,13 +16,13 @@ from control.ca import certificates, files
 from lab import faults
 from lab.drill.lostdisk import POD, ROWS, database, eventually
 from lab.drill.verdict import Promise, Verdict
-from lab.output import Progress
 from lab.topology import Host, LabError, Topology
 from node.controlplane import credentials
 from steersman import ApiError, Client
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.machine.progress import Progress
 
 NAME: Final = "long-power-off"
 DAYS: Final = 400

@@ -14,17 +14,17 @@ from typing import Final
 from lab import cluster
 from lab.drill.lostdisk import POD, ROWS, database, eventually
 from lab.drill.verdict import Promise, Verdict
-from lab.output import Progress
 from lab.topology import LabError, Topology
 from steersman import ApiError, Client, streams
-from steersman._backup import catalog
-from steersman._backup.claims import VolumeRestorer
-from steersman._backup.create import Creator
-from steersman._backup.restic import BackupError, Restic
-from steersman._backup.restore import Restorer
 from steersman.clock import SystemClock, SystemEntropy
-from steersman.images.cluster_registry import ClusterRegistry
 from steersman.types import Pod
+from steersman_cli.backup import catalog
+from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.create import Creator
+from steersman_cli.backup.restic import BackupError, Restic
+from steersman_cli.backup.restore import Restorer
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.machine.progress import Progress
 
 NAME: Final = "restore-backup"
 MAX_FREEZE_S: Final = 60

@@ -13,13 +13,13 @@ from lab.drill.drills import DRILLS, Scene
 from lab.drill.hosts import Hosts
 from lab.drill.verdict import Verdict
 from lab.drill.watchers import InstanceCounter, Writer
-from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LabError
 from steersman import ApiError, Client
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.machine.progress import Progress
 
 POLL_S: Final = 0.25
 SETTLED_S: Final = 2.0  # after the cluster noticed a silent node: until the update takes effect on the other nodes

@@ -9,20 +9,21 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
-from lab import contexts, invoker, readiness, resizing
+from lab import contexts, readiness, resizing
 from lab.lifecycle.netns import NetnsProvider
 from lab.lifecycle.provider import Provider, run
 from lab.lifecycle.vagrant import VagrantProvider
-from lab.output import Progress
 from lab.topology import LabError, check_name
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman.cli.admin.drain import drain_node
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin.drain import drain_node
+from steersman_cli.machine import invoker
+from steersman_cli.machine.progress import Progress
 
 Document = dict[str, Any]
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from lab import cluster, hosts, invoker, resizing, shutdown, startup
+from lab import cluster, hosts, resizing, shutdown, startup
 from lab.lifecycle.provider import run
-from lab.output import Progress
 from lab.topology import LabError, Topology
 from steersman.config import ClusterConfig
+from steersman_cli.machine import invoker
+from steersman_cli.machine.progress import Progress
 
 
 class NetnsProvider:

@@ -8,8 +8,8 @@ import functools
 from collections.abc import Coroutine
 from typing import Any, Protocol, TypeVar
 
-from lab.output import Progress
 from steersman.config import ClusterConfig
+from steersman_cli.machine.progress import Progress
 
 T = TypeVar("T")
 

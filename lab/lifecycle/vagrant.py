@@ -24,12 +24,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import yaml
 
-from lab.output import Progress
 from lab.topology import LabError
 from steersman import config as configuration
 from steersman import goyaml
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.texts import read_text
+from steersman_cli.machine.progress import Progress
 
 if TYPE_CHECKING:
     from vagrant import Vagrant

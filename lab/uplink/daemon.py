@@ -26,10 +26,10 @@ from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from net.dns.server import DnsServer
 from net.dns.upstream import PORT, Upstream
 from net.kernel.netns import NamespaceThread
-from steersman._shared import logs
 from steersman.clock import SystemClock
-from steersman.images._logins import lookup
-from steersman.images.reference import parse
+from steersman_common import logs
+from steersman_common.images.logins import lookup
+from steersman_common.images.reference import parse
 
 HOSTS_FILE: Final = Path("/etc/hosts")
 HOSTS_CHECK_S: Final = 2.0

@@ -8,11 +8,11 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from lab.invoker import TRUST_VARIABLES, Invoker
 from lab.topology import Topology
 from lab.uplink import credential_provider
 from lab.uplink import httpproxy as proxy
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
+from steersman_cli.machine.invoker import TRUST_VARIABLES, Invoker
 
 IMAGE_CACHE: Final = Path("/var/cache/steersman/images")  # shared by all labs of the machine
 SOCKET_DIRECTORY: Final = "/run/lab-uplink"  # where a node sees the directory of the daemon's socket

@@ -11,8 +11,8 @@ from typing import Final
 
 import steersman_servers
 from lab import network
-from lab.invoker import LOGIN_VARIABLES, PROXY_VARIABLES, TRUST_VARIABLES, Invoker
 from lab.topology import MACHINE_ADDRESS, UPLINK_NETWORK, Topology
+from steersman_cli.machine.invoker import LOGIN_VARIABLES, PROXY_VARIABLES, TRUST_VARIABLES, Invoker
 
 DEVICE: Final = "uplink"
 # Addresses that would lead to the machine itself, or to its link-local neighbours such as a cloud's metadata service.

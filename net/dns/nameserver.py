@@ -26,8 +26,8 @@ from net.dns.control import Names, Settings, Sockets, greeting, receive, send
 from net.kernel.links import NetworkError
 from net.kernel.netns import NamespaceThread
 from net.view import HostNetwork
-from steersman._shared.cancellation import cancel_and_wait
 from steersman.version import VERSION
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

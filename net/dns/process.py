@@ -31,8 +31,8 @@ from net.dns.resolvconf import ResolvConf
 from net.dns.server import DnsServer
 from net.dns.upstream import Upstream
 from net.services.healthcheck import HealthChecks
-from steersman._shared import logs
 from steersman.clock import SystemClock
+from steersman_common import logs
 
 log = logging.getLogger("net.dns.server")
 

@@ -26,9 +26,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from net.services.rules import is_ipv4
-from steersman._shared.annotations import DNS_ALIASES
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import Endpoint, EndpointConditions
+from steersman_common.annotations import DNS_ALIASES
 
 A, NS, CNAME, SOA, PTR, TXT, AAAA, SRV, ANY = 1, 2, 5, 6, 12, 16, 28, 33, 255
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5

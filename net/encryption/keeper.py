@@ -14,8 +14,8 @@ from net.encryption import keys, rotation
 from net.kernel import wireguard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, Peer, WireGuardKey
 from net.view import HostNetwork, Protection
-from steersman._shared.podencryption import ENCRYPTING, ROTATION_BLOCKED, UNAVAILABLE, PublicKeys
 from steersman.clock import Clock
+from steersman_common.podencryption import ENCRYPTING, ROTATION_BLOCKED, UNAVAILABLE, PublicKeys
 
 log = logging.getLogger(__name__)
 

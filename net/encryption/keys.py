@@ -8,8 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from steersman._shared.files import write_atomically
-from steersman._shared.podencryption import PublicKeys
+from steersman._files import write_atomically
+from steersman_common.podencryption import PublicKeys
 
 log = logging.getLogger(__name__)
 

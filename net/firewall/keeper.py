@@ -22,7 +22,7 @@ from net.kernel.links import NetworkError
 from net.kernel.netns import NamespaceThread
 from net.kernel.nft import Nftables, NftError
 from net.view import HostNetwork
-from steersman._shared.cancellation import cancel_and_wait
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

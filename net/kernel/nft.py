@@ -44,7 +44,7 @@ from net.kernel.ruleset import TABLE, Element, Rule, RuleTable, any_link, any_ra
 from net.kernel.servicesyntax import AFFINITY_SET_PREFIX, DROP_MARK, KEEP_SOURCE_MARK
 from net.plan import BRIDGE, TUNNELS
 from net.view import HostNetwork
-from steersman._shared import ingressproxy
+from steersman_common import ingressproxy
 
 LIBRARY = "libnftables.so.1"
 OUTPUT_JSON = 1 << 4

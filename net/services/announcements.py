@@ -16,7 +16,7 @@ import struct
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 
-from steersman._shared.cancellation import cancel_and_wait
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

@@ -35,10 +35,10 @@ from net.kernel.mesh import OUTBOUND
 from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
 from net.kernel.servicesyntax import NFTABLES, Builder, Syntax, Target
 from net.view import NodeEndpoint
-from steersman._shared import mesh
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import Endpoint, EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
+from steersman_common import mesh
 
 EVERY_ADDRESS = "0.0.0.0"
 SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence

@@ -9,7 +9,7 @@ from ipaddress import IPv4Network
 from typing import Final, NamedTuple
 
 from net.plan import BRIDGE, TUNNEL
-from steersman._doctor.findings import Finding, ok, skipped, warning
+from steersman_common.checks.findings import Finding, ok, skipped, warning
 
 CHECK: Final = "addresses"
 SHORTEST_PREFIX: Final = 8  # shorter routes are default routes: VPNs set 0.0.0.0/1 and 128.0.0.0/1

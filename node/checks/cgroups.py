@@ -9,7 +9,7 @@ from typing import Final
 
 from node.checks.system import PRIVILEGED_CONTAINER, System, exists, read_text
 from node.runtime.oci.cgroups import ROOT, Cgroups
-from steersman._doctor.findings import Finding, error, ok, warning
+from steersman_common.checks.findings import Finding, error, ok, warning
 
 CHECK: Final = "cgroups"
 REQUIRED: Final = {1: ("cpu", "cpuacct", "devices", "freezer", "pids"), 2: ("cpu",)}  # by cgroup version

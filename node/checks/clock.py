@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from node.checks.system import System
-from steersman._doctor.findings import Finding, ok, skipped, warning
 from steersman.clock import Clock
+from steersman_common.checks.findings import Finding, ok, skipped, warning
 
 CHECK: Final = "clock"
 TIME_ERROR: Final = 5  # adjtimex(2): the clock is not synchronized

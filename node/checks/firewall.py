@@ -15,7 +15,7 @@ from net.firewall.keeper import Firewall, Suspect
 from net.kernel.links import NetworkError
 from net.plan import BRIDGE, TUNNEL, VXLAN_PORT
 from net.view import HostNetwork
-from steersman._doctor.findings import Finding, ok, skipped, warning
+from steersman_common.checks.findings import Finding, ok, skipped, warning
 
 CHECK: Final = "firewall"
 

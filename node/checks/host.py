@@ -7,8 +7,8 @@ from pathlib import Path
 
 from node.checks import addresses, cgroups, clock, kernel, limits, selinux, storage, system
 from node.pods.checkpoint import NetworkRecord
-from steersman._doctor.findings import Finding
 from steersman.clock import Clock
+from steersman_common.checks.findings import Finding
 
 
 def check(

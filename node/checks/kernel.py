@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from node.checks.system import System, exists, read_text
-from steersman._doctor.findings import Finding, Status, ok, skipped, warning
+from steersman_common.checks.findings import Finding, Status, ok, skipped, warning
 
 CHECK: Final = "kernel"
 OLDEST_KERNEL: Final = (5, 10)

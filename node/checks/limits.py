@@ -11,7 +11,7 @@ from node.checks import processes
 from node.checks.storage import format_size
 from node.checks.system import System, read_text
 from node.metrics.host import parse_meminfo
-from steersman._doctor.findings import Finding, ok, skipped, warning
+from steersman_common.checks.findings import Finding, ok, skipped, warning
 
 # On cgroup v2 containerd takes an inotify instance for each container, and all of root's processes share one limit.
 # Most distributions allow 128. That is enough for a small cluster, so only a limit that is nearly reached is reported.

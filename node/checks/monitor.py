@@ -11,8 +11,8 @@ from typing import Final
 from node.checks import host, runtime, system
 from node.events import EventRecorder
 from node.pods.checkpoint import NetworkRecord
-from steersman._doctor.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, problems
 from steersman.clock import Clock
+from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, problems
 
 log = logging.getLogger("node.checks")
 

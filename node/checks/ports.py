@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from node.checks import processes
 from node.checks.system import read_text
 from node.listenoptions import KUBELET_FLAG
-from steersman._doctor.findings import Finding, error, ok, skipped, warning
+from steersman_common.checks.findings import Finding, error, ok, skipped, warning
 
 CHECK: Final = "ports"
 WAITING: Final = {"tcp": "0A", "udp": "07"}  # the states in /proc/net of a listening and of an unconnected socket

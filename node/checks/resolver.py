@@ -11,7 +11,7 @@ from net.dns.resolvconf import DEFAULT_PATH, ResolverConfig, parse_resolv_conf
 from node.checks import ports
 from node.checks.system import System, exists, read_text
 from node.podspec.etcfiles import MAX_SEARCH_PATHS
-from steersman._doctor.findings import Finding, ok, warning
+from steersman_common.checks.findings import Finding, ok, warning
 
 CHECK: Final = "resolver"
 DNS_PORT: Final = 53

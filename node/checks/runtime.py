@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from node.checks.system import System, read_text
-from steersman._doctor.findings import Finding, error, ok, skipped, warning
+from steersman_common.checks.findings import Finding, error, ok, skipped, warning
 
 CHECK: Final = "runtime"
 OLDEST: Final = {"containerd": (1, 6), "runc": (1, 1)}

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from node.checks.system import read_text
-from steersman._doctor.findings import Finding, ok, skipped, warning
+from steersman_common.checks.findings import Finding, ok, skipped, warning
 
 CHECK: Final = "selinux"
 AUDIT_LOG: Final = Path("/var/log/audit/audit.log")

@@ -17,9 +17,9 @@ from node.checks.system import read_text
 from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
 from node.pods.checkpoint import NetworkRecord
 from steersman import _validity
-from steersman._doctor import certificates
-from steersman._doctor.findings import Finding, error, ok, skipped
 from steersman.clock import Clock
+from steersman_common.checks import certificates
+from steersman_common.checks.findings import Finding, error, ok, skipped
 
 NODE, CONTROL = "steer-node", "steer-control"
 UNITS: Final = {NODE: "steersman-node", CONTROL: "steersman-control"}  # as the installer names them

@@ -11,7 +11,7 @@ from typing import Final
 from node.checks.system import System, exists, read_text
 from node.host.mounts import unescaped
 from node.pressure.settings import DISK_RESERVE
-from steersman._doctor.findings import Finding, error, ok, warning
+from steersman_common.checks.findings import Finding, error, ok, warning
 
 MIN_FREE_BYTES: Final = 200 << 20  # less does not hold a cluster's log and one small image
 LOW_FREE_BYTES: Final = 2 << 30  # a few ordinary images

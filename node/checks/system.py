@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from steersman._doctor.findings import Finding, error, ok
+from steersman_common.checks.findings import Finding, error, ok
 
 CHECK: Final = "system"
 CAPABILITIES: Final = {"CAP_NET_ADMIN": 12, "CAP_SYS_ADMIN": 21}  # name -> bit

@@ -21,7 +21,7 @@ import grpc.aio
 import msgspec
 
 from node.host.connections import joined
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
 

@@ -21,8 +21,8 @@ import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from steersman._shared.annotations import fenced_by_lease
 from steersman.types.core import Pod, Toleration
+from steersman_common.annotations import fenced_by_lease
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 

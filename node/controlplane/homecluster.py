@@ -8,8 +8,8 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from steersman._shared.clusteridentity import foreign_cluster
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
+from steersman_common.clusteridentity import foreign_cluster
 
 log = logging.getLogger(__name__)
 

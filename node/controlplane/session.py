@@ -33,11 +33,11 @@ import grpc.aio
 from node.controlplane.fencing import Terms
 from node.controlplane.leader import Connect, Search
 from node.metrics import NodeMetrics
-from steersman._shared.cancellation import is_cancelled
-from steersman._shared.clusteridentity import FOREIGN_CLUSTER
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
+from steersman_common.cancellation import is_cancelled
+from steersman_common.clusteridentity import FOREIGN_CLUSTER
 
 log = logging.getLogger(__name__)
 

@@ -21,8 +21,8 @@ from node.devices.registry import Connection, DeviceRegistry
 from node.events import EventRecorder
 from node.plugins.sockets import PluginError
 from node.runtime.interface import RuntimeFailure
-from steersman._shared.devices import DEVICE_UNAVAILABLE, TOO_FEW_DEVICES
 from steersman.types.core import Container, Pod
+from steersman_common.devices import DEVICE_UNAVAILABLE, TOO_FEW_DEVICES
 
 
 class _LocalState(Protocol):

@@ -23,9 +23,9 @@ import msgspec
 from node.devices.allocation import HEALTHY, UNHEALTHY, UNKNOWN
 from node.devices.plugin import DevicePlugin, ListedDevice
 from node.plugins.sockets import PluginError
-from steersman._shared.files import write_atomically
-from steersman._shared.names import qualified_name
+from steersman._files import write_atomically
 from steersman.clock import Clock
+from steersman_common.names import qualified_name
 
 log = logging.getLogger(__name__)
 

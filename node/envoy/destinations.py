@@ -13,10 +13,10 @@ from functools import cached_property
 from typing import Any, Final
 
 from node.envoy.mesh import Ranges
-from steersman._shared import destinations, mesh
-from steersman._shared.networkpolicies import Block
 from steersman.types import ObjectMeta, Service
 from steersman.types.proxy import Backend
+from steersman_common import destinations, mesh
+from steersman_common.networkpolicies import Block
 
 ANY_NODE: Final = ""  # in the place of an address: a node port or a host port
 

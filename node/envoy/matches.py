@@ -13,8 +13,8 @@ from typing import Final
 from google.protobuf.wrappers_pb2 import BoolValue
 
 from node.envoy.api import matcher_pb2, route_pb2
-from steersman._shared.regexes import tokens
 from steersman.types.proxy import PathMatch, RequestMatch, TextMatch
+from steersman_common.regexes import tokens
 
 SLASHES: Final = "(?:(?:/|%2[fF])+)"
 UNRESERVED: Final = re.compile(r"[-/._~A-Za-z0-9]")

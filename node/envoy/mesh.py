@@ -29,10 +29,10 @@ from node.envoy.clusters import cluster_name
 from node.envoy.resources import address, duration, extension, from_agent, packed, struct
 from node.envoy.secrets import Pair
 from node.envoy.tracing import Collectors, Tracing
-from steersman._shared import mesh
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, HashBy, ProxyHost, Route
+from steersman_common import mesh
 
 IN, OUT = "mesh-in", "mesh-out"  # listeners; the first is a cluster's name, too
 NODE: Final = "node"  # the secret with the node's own identity
@@ -73,7 +73,7 @@ class Member:
         namespaces: the directory in which a client's network namespace is found by its address.
         domain: of the cluster.
         authority: the cluster's CA, PEM.
-        modes: the Services in the mesh and how (`steersman._shared.mesh`), by key.
+        modes: the Services in the mesh and how (`steersman_common.mesh`), by key.
         secured: the pods whose nodes' proxies take part.
         identities: certificates by address: of pods here, and of this host.
         pod_cidr: the range of the pods here.

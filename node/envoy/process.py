@@ -20,7 +20,7 @@ from typing import Any, Final
 
 import steersman_servers
 from node.envoy import sandbox
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
 

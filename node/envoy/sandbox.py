@@ -21,9 +21,9 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts
-from steersman._shared import seccomp
-from steersman._shared.ingressproxy import USER
-from steersman._shared.seccomp import ALLOW, Argument, Rule
+from steersman import _seccomp as seccomp
+from steersman._seccomp import ALLOW, Argument, Rule
+from steersman_common.ingressproxy import USER
 
 CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN = 10, 21
 CAPABILITIES: Final = (CAP_NET_BIND_SERVICE, CAP_SYS_ADMIN)

@@ -23,10 +23,10 @@ from node.envoy.routes import backends_of
 from node.envoy.secrets import Pair, self_signed
 from node.envoy.server import DiscoveryServer
 from node.state.assignments import Assignments
-from steersman._shared.destinations import remedy
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.clock import Clock
 from steersman.types.proxy import Backend, ProxyHost, ProxyPorts, Route
+from steersman_common.destinations import remedy
 
 SOCKET: Final = "agent.sock"
 REJECTED_RETRY_S: Final = 10.0  # until a rejected listener is offered once more: its port may be free by then

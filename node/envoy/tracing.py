@@ -13,9 +13,9 @@ from typing import Final
 from node.envoy.api import http_connection_manager_pb2, http_tracer_pb2, type_pb2
 from node.envoy.clusters import cluster_name
 from node.envoy.resources import extension
-from steersman._shared.tracing import LABEL, is_collector, may_collect_all
 from steersman.types import Namespace, Service
 from steersman.types.proxy import Backend
+from steersman_common.tracing import LABEL, is_collector, may_collect_all
 
 PORT: Final = 4317  # OTLP by gRPC
 NAME: Final = "steersman"  # of the service that the proxies' spans are of

@@ -9,8 +9,8 @@ from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import Final
 
-from steersman._shared.sysctls import SAFE
 from steersman.types.core import Pod
+from steersman_common.sysctls import SAFE
 
 ROOT: Final = Path("/proc/sys")
 

@@ -15,7 +15,7 @@ from dnslib import QTYPE, DNSError, DNSRecord
 
 from net.dns.resolvconf import parse_resolv_conf
 from node.pods.host import ClusterFacts
-from steersman._shared.inspections import Lookup, Resolution, Resolve
+from steersman_common.inspections import Lookup, Resolution, Resolve
 
 DNS_PORT: Final = 53
 ATTEMPTS: Final = 2

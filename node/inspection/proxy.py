@@ -17,9 +17,9 @@ from node.envoy.manager import EnvoyManager
 from node.envoy.matches import request_match
 from node.envoy.secrets import pair_of
 from node.state.assignments import Assignments
-from steersman._shared.inspections import Certificate, FindRoute, Routing, Url
 from steersman.types import Secret
 from steersman.types.proxy import Chain, Port, ProxyHost, Route
+from steersman_common.inspections import Certificate, FindRoute, Routing, Url
 
 
 async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyManager) -> Routing:

@@ -8,7 +8,7 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
-from steersman._shared.inspections import RESPONSE_TIMEOUT_S, Response, Url
+from steersman_common.inspections import RESPONSE_TIMEOUT_S, Response, Url
 
 PROXY_ADDRESS: Final = "127.0.0.1"
 USER_AGENT: Final = "steer-why"

@@ -16,8 +16,8 @@ from node.inspection import names, sockets
 from node.pods.host import ClusterFacts
 from node.pods.state import PodLocal
 from node.state.assignments import Assignments
-from steersman._shared.inspections import Connect, FindRoute, ListSockets, Question, Resolve, SendRequest, Sockets
 from steersman.types import Pod
+from steersman_common.inspections import Connect, FindRoute, ListSockets, Question, Resolve, SendRequest, Sockets
 
 T = TypeVar("T")
 MAX_CONCURRENT: Final = 16  # questions, each with a thread

@@ -10,7 +10,7 @@ from typing import Final
 
 from node.checks import ports
 from node.checks.system import read_text
-from steersman._shared.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
+from steersman_common.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
 
 MAX_SOCKETS: Final = 64  # of the ports that are not in question
 ALL_PORTS: Final = range(65536)

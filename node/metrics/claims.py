@@ -20,11 +20,11 @@ from node.state.assignments import Assignments
 from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
 from steersman import quantity
-from steersman._shared.localvolumes import is_local
 from steersman.clock import Clock, rfc3339
-from steersman.references import claim_name
 from steersman.types.core import Pod, Volume
 from steersman.v1 import node_pb2
+from steersman_common.localvolumes import is_local
+from steersman_common.references import claim_name
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """Decides which ports of LoadBalancer Services this node serves at its own addresses.
 
-The leader assigns the ports (`steersman._shared.nodebalancer`). The host's own programs and the pods' host ports come
+The leader assigns the ports (`steersman_common.nodebalancer`). The host's own programs and the pods' host ports come
 first: their ports are checked before a rule is written, and every few seconds after that.
 """
 
@@ -16,10 +16,10 @@ from node.checks import ports as sockets
 from node.host.isolation import Sleep
 from node.pods.hostports import ports_of
 from node.state.assignments import Assignments
-from steersman._shared.ingressproxy import USER as ENVOY_USER
-from steersman._shared.nodebalancer import condition_of, format_ports, port_name
 from steersman.clock import Clock
 from steersman.types import Service
+from steersman_common.ingressproxy import USER as ENVOY_USER
+from steersman_common.nodebalancer import condition_of, format_ports, port_name
 
 log = logging.getLogger(__name__)
 

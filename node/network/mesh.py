@@ -22,12 +22,12 @@ from node.network.addresses import AddressBook
 from node.pods.checkpoint import NetworkRecord
 from node.state.assignments import Assignments
 from node.state.tokens import TokenError
-from steersman._shared import mesh
-from steersman._shared.files import write_atomically
-from steersman._shared.labels import ZONE_LABEL
+from steersman._files import write_atomically
 from steersman.clock import Clock
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
+from steersman_common import mesh
+from steersman_common.labels import ZONE_LABEL
 
 if TYPE_CHECKING:
     from node.envoy.mesh import Member

@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from net.view import Protection
 from node.pods.state import PodLocal
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
 

@@ -34,10 +34,10 @@ from node.pods.status import default_waiting_state, is_sidecar
 from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
-from steersman._shared.containeroptions import valid_options_of
-from steersman._shared.durations import go_duration
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container
+from steersman_common.containeroptions import valid_options_of
+from steersman_common.durations import go_duration
 
 log = logging.getLogger(__name__)
 

@@ -19,8 +19,8 @@ import yaml
 from node.pods.credentials import MALFORMED, matches, matching_auths, parse_auths, place_of
 from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
-from steersman._shared.durations import parse_duration
 from steersman.clock import Clock
+from steersman_common.durations import parse_duration
 
 EVERY_IMAGE = "**"
 TIMEOUT_S = 60.0  # the kubelet's

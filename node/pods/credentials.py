@@ -19,8 +19,8 @@ import msgspec
 
 from node.runtime import interface as rt
 from node.runtime.images.reference import DEFAULT_DOMAIN, parse
-from steersman.images._logins import DOCKER_HUB_NAMES
 from steersman.types.core import Pod, Secret
+from steersman_common.images.logins import DOCKER_HUB_NAMES
 
 log = logging.getLogger(__name__)
 

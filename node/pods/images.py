@@ -6,7 +6,7 @@ from node.pods.context import ContainerContext
 from node.pods.credentialproviders import ProviderError
 from node.pods.credentials import node_auths, pull_secrets
 from node.runtime import interface as rt
-from steersman._shared.durations import go_duration
+from steersman_common.durations import go_duration
 
 
 class ContainerImages:

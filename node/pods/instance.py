@@ -18,7 +18,7 @@ from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
 from node.pods.state import Running
 from node.runtime import interface as rt
-from steersman._shared.cancellation import cancel_and_wait
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

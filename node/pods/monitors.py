@@ -8,8 +8,8 @@ from typing import Protocol
 from node.pods import storage
 from node.pods.context import PodContext
 from node.state.tokens import ServiceAccountTokens, TokenError
-from steersman._shared.annotations import JOB_FAILED
 from steersman.clock import parse_time
+from steersman_common.annotations import JOB_FAILED
 
 log = logging.getLogger(__name__)
 

@@ -26,8 +26,8 @@ from node.pods.worker import PodWorker
 from node.runtime.interface import ContainerKey
 from node.state.assignments import Action, Difference, Kill, ReportGone, Start, Update, plan
 from node.state.persistentvolumes import PersistentVolume
-from steersman.references import claim_name
 from steersman.types.core import Pod
+from steersman_common.references import claim_name
 
 log = logging.getLogger(__name__)
 

@@ -15,9 +15,9 @@ from node.pods import probes
 from node.pods.healthcheck import HealthTracker
 from node.pods.host import PodHost
 from node.pods.state import ContainerLocal
-from steersman._shared.cancellation import cancel_and_wait
-from steersman._shared.containeroptions import Healthcheck
 from steersman.types.core import Container, ExecAction, Probe
+from steersman_common.cancellation import cancel_and_wait
+from steersman_common.containeroptions import Healthcheck
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
 

@@ -17,7 +17,7 @@ from node.pods.state import Running, Terminated
 from node.podspec import etcfiles
 from node.runtime import interface as rt
 from node.volumes.interface import mounted
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.clock import rfc3339
 
 

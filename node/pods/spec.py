@@ -12,7 +12,6 @@ from node.podspec import etcfiles
 from node.podspec.environment import ConfigError, command_line, environment
 from node.podspec.resources import resources
 from node.runtime import interface as rt
-from steersman._shared.containeroptions import NO_OPTIONS, ContainerOptions, options_of
 from steersman.types.core import (
     AppArmorProfile,
     Capabilities,
@@ -23,6 +22,7 @@ from steersman.types.core import (
     SecurityContext,
     SELinuxOptions,
 )
+from steersman_common.containeroptions import NO_OPTIONS, ContainerOptions, options_of
 
 
 def key_of(pod: Pod, container: str, attempt: int) -> rt.ContainerKey:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from msgspec import Struct, field
 
 from node.devices.allocation import PodDevices
-from steersman._shared.containeroptions import Health, Healthcheck
 from steersman.types.core import ResourceRequirements
+from steersman_common.containeroptions import Health, Healthcheck
 
 
 class Waiting(Struct, tag="waiting"):

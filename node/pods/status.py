@@ -15,9 +15,9 @@ from node.devices.allocation import resources_status
 from node.pods.amounts import applied_pod
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
 from node.podspec.resources import pod_totals, qos_class
-from steersman._shared.containeroptions import HEALTHY
-from steersman.images import _namespaces
 from steersman.types.core import Container, Pod, VolumeMount
+from steersman_common.containeroptions import HEALTHY
+from steersman_common.images import namespaces
 
 READY_TO_START = "PodReadyToStartContainers"
 INITIALIZED, READY, CONTAINERS_READY = "Initialized", "Ready", "ContainersReady"
@@ -193,8 +193,8 @@ def _container_status(container: Container, local: ContainerLocal | None, *, def
     document |= {
         "ready": local.ready,
         "restartCount": local.restart_count,
-        "image": _namespaces.plain(local.image) if local.image_id else local.image or container.image,
-        "imageID": _namespaces.plain(local.image_id),
+        "image": namespaces.plain(local.image) if local.image_id else local.image or container.image,
+        "imageID": namespaces.plain(local.image_id),
     }
     if local.container_id:
         document["containerID"] = RUNTIME_PREFIX + local.container_id

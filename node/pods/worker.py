@@ -42,9 +42,9 @@ from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
 from node.volumes.interface import VolumeError, VolumeWaits
-from steersman._shared.cancellation import cancel_and_wait
 from steersman.clock import rfc3339
 from steersman.types.core import Pod
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

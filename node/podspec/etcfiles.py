@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from net.dns.resolvconf import ResolverConfig, reachable_from_pods
-from steersman._shared.containeroptions import HOST_GATEWAY, valid_options_of
 from steersman.types.core import Pod
+from steersman_common.containeroptions import HOST_GATEWAY, valid_options_of
 
 MAX_NAMESERVERS = 3  # what glibc reads
 MAX_SEARCH_PATHS = 32

@@ -20,7 +20,7 @@ from dbus_fast.aio import MessageBus
 from dbus_fast.errors import DBusFastError
 
 from node.pressure.shutdown import InhibitorError
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 # logind reads drop-ins in the order of their names, and the last value wins. This name sorts after the drop-in of
 # Debian's unattended-upgrades. The file is in /run, so it does not outlast a reboot without the agent.

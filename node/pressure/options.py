@@ -11,7 +11,7 @@ import click
 
 from node.pressure import settings
 from node.pressure.settings import PressureSettings, ShutdownPeriods
-from steersman._shared.durations import parse_duration
+from steersman_common.durations import parse_duration
 
 # The kubelet's defaults, and a threshold for PIDs.
 EVICTION_HARD: Final = (

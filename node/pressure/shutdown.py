@@ -18,7 +18,7 @@ from node.pods.host import PodHost
 from node.pods.status import NODE_SHUTDOWN
 from node.pods.worker import PodWorker
 from node.pressure.settings import ShutdownPeriods
-from steersman._shared.cancellation import cancel_and_wait
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

@@ -28,8 +28,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal, Protocol, Self, TypeAlias
 
-from steersman._shared.containeroptions import Healthcheck
-from steersman.images._logins import Credentials
+from steersman_common.containeroptions import Healthcheck
+from steersman_common.images.logins import Credentials
 
 
 class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime

@@ -20,8 +20,6 @@ from typing import Any
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from steersman._shared.trash import TrashedVolume
-from steersman.references import claim_names, config_map_names, secret_names
 from steersman.types import ConfigMap, EndpointSlice, KubeObject, Namespace, Node, Pod, Secret, Service
 from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.node import RuntimeClass
@@ -29,6 +27,8 @@ from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.references import claim_names, config_map_names, secret_names
+from steersman_common.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
 

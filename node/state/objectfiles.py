@@ -25,7 +25,7 @@ from typing import Final
 
 from node.host import mounts
 from node.host.isolation import InThread, Sleep, in_thread
-from steersman._shared.files import open_atomically
+from steersman._files import open_atomically
 
 log = logging.getLogger(__name__)
 

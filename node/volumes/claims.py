@@ -12,9 +12,9 @@ from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import VolumePlugin, VolumeUse
-from steersman._shared.intree import DRIVERS
-from steersman.references import claim_name
 from steersman.types.core import Pod, Volume
+from steersman_common.intree import DRIVERS
+from steersman_common.references import claim_name
 
 Plugins = Mapping[str, VolumePlugin]  # by source
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from node.volumes import freezer
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 NOTE_PREFIX: Final = ".frozen-"
 CGROUP_ROOT: Final = Path("/sys/fs/cgroup")

@@ -8,8 +8,8 @@ from node.podspec.environment import ConfigError
 from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
-from steersman._shared.localvolumes import is_local
 from steersman.types.core import HostPathVolumeSource
+from steersman_common.localvolumes import is_local
 
 
 def check(source: HostPathVolumeSource) -> None:

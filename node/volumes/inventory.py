@@ -18,8 +18,8 @@ import msgspec
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, shared
 from steersman import quantity
-from steersman._shared.files import write_atomically
-from steersman._shared.localvolumes import DEFAULT_PARENT
+from steersman._files import write_atomically
+from steersman_common.localvolumes import DEFAULT_PARENT
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from node.volumes import provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
-from steersman._shared.localvolumes import is_local
+from steersman_common.localvolumes import is_local
 
 
 @dataclass(slots=True)

@@ -38,8 +38,8 @@ from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
-from steersman._shared.files import sync_directory, write_atomically
-from steersman._shared.localvolumes import (
+from steersman._files import sync_directory, write_atomically
+from steersman_common.localvolumes import (
     ADOPTED,
     COPY_OF,
     DIRECTORY,
@@ -56,7 +56,7 @@ from steersman._shared.localvolumes import (
     moving_message,
     name_on_node,
 )
-from steersman._shared.trash import RESTORED_FROM
+from steersman_common.trash import RESTORED_FROM
 
 log = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from steersman._shared.localvolumes import LAYOUT, LOSS_ACCEPTED, missing_message
+from steersman_common.localvolumes import LAYOUT, LOSS_ACCEPTED, missing_message
 
 
 def is_shared(volume: PersistentVolume) -> bool:

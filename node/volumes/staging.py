@@ -14,7 +14,7 @@ from typing import Final
 
 from node.host.commands import run
 from node.volumes import diskimage, quota
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
 

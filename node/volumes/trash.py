@@ -23,11 +23,11 @@ from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, quota, trashfiles
-from steersman._shared import localvolumes as local
-from steersman._shared.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 from steersman.clock import Clock
 from steersman.types import Namespace
 from steersman.v1 import node_pb2
+from steersman_common import localvolumes as local
+from steersman_common.trash import ERASING, RESTORING, TRASHED, TrashedVolume
 
 log = logging.getLogger(__name__)
 

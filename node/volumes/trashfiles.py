@@ -12,9 +12,9 @@ from node.host import mounts
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, shared, staging
 from node.volumes.usage import tree_size
-from steersman._shared.files import sync_directory
-from steersman._shared.localvolumes import LAYOUT
-from steersman._shared.trash import TrashedVolume
+from steersman._files import sync_directory
+from steersman_common.localvolumes import LAYOUT
+from steersman_common.trash import TrashedVolume
 
 
 def _volume(trashed: TrashedVolume) -> PersistentVolume:

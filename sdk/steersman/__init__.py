@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from importlib import import_module
 
+from steersman import _moved
+
 TYPE_CHECKING = False  # as type checkers know it; `typing` itself takes its time, too
 if TYPE_CHECKING:
     from typing import Any
@@ -17,6 +19,8 @@ if TYPE_CHECKING:
     from steersman.sync import Client
 
 __all__ = ["ApiError", "AsyncClient", "Cache", "Cause", "Client", "ObjectList", "WatchEvent", "WriteResult"]
+
+__path__.append(_moved.install())
 
 _MODULES = {"ApiError": "errors", "Cause": "errors", "Cache": "cache", "Client": "sync"}
 

@@ -24,8 +24,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from steersman._shared import seccomp
-from steersman._shared.seccomp import ALLOW, Argument, Rule
+from steersman import _seccomp as seccomp
+from steersman._seccomp import ALLOW, Argument, Rule
 
 assert sys.platform == "linux"
 

@@ -25,7 +25,7 @@ from typing import Any
 import yaml
 
 from steersman import _contexts, goyaml
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman._tokens import LoginError
 from steersman.texts import read_text
 

@@ -93,6 +93,6 @@ def warn_moved_module(old: str, new: str) -> None:
 
 
 def warn_internal_module(module: str) -> None:
-    """Warn the importer of a released module that now lives in `steersman._shared`."""
+    """Warn the importer of a released module that is internal to the servers."""
     message = f"{module} is deprecated: it is internal to Steersman's servers, and gains no new features"
     warnings.warn(message, DeprecationWarning, stacklevel=3)

@@ -15,7 +15,7 @@ from typing import Any, Final
 import yaml
 
 from steersman import goyaml
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2

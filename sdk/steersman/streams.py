@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Self
 
-from steersman._shared.frames import FRAME_BYTES, Send, send_input
+from steersman._streamframes import FRAME_BYTES, Send, send_input
 from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.transport import Duplex

@@ -91,7 +91,7 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
 
 
 def _apply(cluster: SimulatedCluster, file: Path) -> None:
-    from steersman.cli.insight.policy import policy_functions  # noqa: PLC0415 - only for tests of policies
+    from steersman._policyfile import policy_functions  # noqa: PLC0415 - only for tests of policies
 
     name, source = file.stem.replace("_", "-").lower(), file.read_text(encoding="utf-8")
     spec = {"source": source, "functions": policy_functions(name, source)}

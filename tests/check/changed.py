@@ -11,7 +11,8 @@ from pathlib import Path, PurePosixPath
 
 from tests.check.parts import ROOT
 
-PACKAGES = {"control", "node", "net", "lab", "installer", "sdk", "tests"}  # between quotes, these words mean much else
+# Between quotes, these words usually mean something else.
+PACKAGES = {"cli", "common", "control", "node", "net", "lab", "installer", "sdk", "tests"}
 EVERYTHING = (
     "pyproject.toml",
     "sdk/pyproject.toml",
@@ -86,7 +87,9 @@ def _files(names: set[str], python: Set[str]) -> set[str]:
         parts = name.split(".")
         for end in range(1, len(parts) + 1):
             stem = "/".join(parts[:end])
-            found |= {f"{top}{stem}{tail}" for top in ("", "sdk/") for tail in (".py", "/__init__.py")} & python
+            found |= {
+                f"{top}{stem}{tail}" for top in ("", "sdk/", "common/", "cli/") for tail in (".py", "/__init__.py")
+            } & python
     return found
 
 

@@ -14,8 +14,9 @@ from tests.patience import GAUGE, RETRY
 
 FOLDER = Path("build") / "check"  # of logs
 MAX_RETRIES = 3  # tests in one check; more failures than these have a common cause
+CLIENT = ("sdk/steersman", "common/steersman_common", "cli/steersman_cli")
 CHECKED = (
-    "sdk/steersman",
+    *CLIENT,
     "control",
     "node",
     "net",
@@ -37,7 +38,8 @@ LINTERS = {
         "--platform=win32",
         "--no-warn-unreachable",
         "--cache-dir=.mypy_cache/win32",
-        "sdk/steersman",
+        "--exclude=machine/(invoker|userfiles)|backup/scheduled",  # used only on Linux
+        *CLIENT,
     ),
     "import contract": ("lint-imports", "--no-logo"),
 }

@@ -16,7 +16,7 @@ REMEDY = (
 def entries() -> dict[str, Any]:
     from control.main import main as control
     from node.main import main as node
-    from steersman.cli.main import steer
+    from steersman_cli.main import steer
 
     programs = {"steer": steer, "steer-control": control, "steer-node": node}
     return {key: facts for name, program in programs.items() for key, facts in _command(program, name)}

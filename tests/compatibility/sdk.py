@@ -15,6 +15,7 @@ from types import ModuleType
 from typing import Any, NamedTuple, ParamSpec, TypeVar
 
 import steersman
+from steersman._moved import MOVED
 
 REMEDY = (
     "keep the old name beside the new one: `steersman.deprecation` makes it work on, with a DeprecationWarning; "
@@ -31,27 +32,20 @@ def entries() -> dict[str, Any]:
             found[info.name] = "module"
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore", DeprecationWarning)
-                found.update(_module(import_module(info.name)))
+                found.update(_module(info.name))
     return found
 
 
-def _home(module: ModuleType) -> str:
-    """Where a module's names are defined: for a deprecated module, in the module that it exports them from."""
-    if "warn_internal_module" in vars(module) and module.__name__ != "steersman.deprecation":
-        return module.__name__.replace("steersman.", "steersman._shared.")
-    return str(vars(module).get("_MOVED_TO", module.__name__))
-
-
-def _module(module: ModuleType) -> Iterator[tuple[str, str]]:
-    home = _home(module)
+def _module(public_name: str) -> Iterator[tuple[str, str]]:
+    module, home = import_module(public_name), MOVED.get(public_name, public_name)
     renamed = getattr(vars(module).get("__getattr__"), "renamed", {})
     for name, value in {**vars(module), **{old: getattr(module, new) for old, new in renamed.items()}}.items():
         ours = getattr(value, "__module__", "").startswith("steersman")
         if name.startswith("_") or isinstance(value, ModuleType | TypeVar | ParamSpec) or not (ours or name.isupper()):
             continue
-        if home != module.__name__ and name in ("warn_internal_module", "warn_moved_module"):
+        if home != public_name and name == "warn_internal_module":
             continue
-        key = f"{module.__name__}.{name}"
+        key = f"{public_name}.{name}"
         yield key, _description(value, home)
         if inspect.isclass(value) and value.__module__ == home:
             yield from ((f"{key}.{member}", description) for member, description in _members(value))

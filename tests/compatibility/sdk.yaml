@@ -95,13 +95,13 @@ steersman.compose: module
 steersman.compose.builds: module
 steersman.compose.builds.ApiError: steersman.errors.ApiError
 steersman.compose.builds.ClusterConfig: steersman.config.ClusterConfig
-steersman.compose.builds.ClusterRegistry: steersman.images.cluster_registry.ClusterRegistry
-steersman.compose.builds.Project: steersman.compose.project.Project
-steersman.compose.builds.Registry: steersman.images.cluster_registry.ClusterRegistry
+steersman.compose.builds.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
+steersman.compose.builds.Project: steersman_cli.compose.project.Project
+steersman.compose.builds.Registry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.compose.builds.build_images: '(project, cluster, services, *, rebuild=False, say, anew=False)'
 steersman.compose.builds.digests: '(project, cluster)'
-steersman.compose.builds.image_of: steersman.compose.convert.image_of
-steersman.compose.builds.parse: steersman.images.reference.parse
+steersman.compose.builds.image_of: steersman_cli.compose.convert.image_of
+steersman.compose.builds.parse: steersman_common.images.reference.parse
 steersman.compose.builds.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.builds.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.compose.containers: module
@@ -109,13 +109,13 @@ steersman.compose.containers.GPU: value
 steersman.compose.containers.HEALTH_INTERVAL_S: value
 steersman.compose.containers.HEALTH_RETRIES: value
 steersman.compose.containers.HEALTH_TIMEOUT_S: value
-steersman.compose.containers.Notes: steersman.compose.notes.Notes
+steersman.compose.containers.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.containers.command_in: '(command, environment, directory)'
 steersman.compose.containers.container: '(name, service, image, notes)'
-steersman.compose.containers.gpu_count: steersman.compose._gpus.gpu_count
-steersman.compose.containers.gpu_environment: steersman.compose._gpus.gpu_environment
-steersman.compose.containers.health_command: steersman._shared.containeroptions.health_command
-steersman.compose.containers.parse_duration: steersman._shared.durations.parse_duration
+steersman.compose.containers.gpu_count: steersman_cli.compose._gpus.gpu_count
+steersman.compose.containers.gpu_environment: steersman_cli.compose._gpus.gpu_environment
+steersman.compose.containers.health_command: steersman_common.containeroptions.health_command
+steersman.compose.containers.parse_duration: steersman_common.durations.parse_duration
 steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
@@ -125,25 +125,25 @@ steersman.compose.convert.Conversion.documents: property
 steersman.compose.convert.DNS_ALIASES: value
 steersman.compose.convert.IMAGE_DIGEST_ANNOTATION: value
 steersman.compose.convert.JOB_RESTART_POLICIES: value
-steersman.compose.convert.Notes: steersman.compose.notes.Notes
+steersman.compose.convert.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.convert.ONCE: value
 steersman.compose.convert.PROJECT: value
-steersman.compose.convert.PodStorage: steersman.compose.storage.PodStorage
-steersman.compose.convert.Project: steersman.compose.project.Project
-steersman.compose.convert.ProjectError: steersman.compose.project.ProjectError
+steersman.compose.convert.PodStorage: steersman_cli.compose.storage.PodStorage
+steersman.compose.convert.Project: steersman_cli.compose.project.Project
+steersman.compose.convert.ProjectError: steersman_cli.compose.project.ProjectError
 steersman.compose.convert.SERVICE: value
 steersman.compose.convert.STOP_GRACE_S: value
-steersman.compose.convert.Storage: steersman.compose.storage.Storage
-steersman.compose.convert.container: steersman.compose.containers.container
+steersman.compose.convert.Storage: steersman_cli.compose.storage.Storage
+steersman.compose.convert.container: steersman_cli.compose.containers.container
 steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None)'
 steersman.compose.convert.image_of: '(project, name)'
-steersman.compose.convert.object_name: steersman.compose.storage.object_name
+steersman.compose.convert.object_name: steersman_cli.compose.storage.object_name
 steersman.compose.convert.published_ports: '(name, service, selector, labelled, *, local, isolated)'
 steersman.compose.convert.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.convert.seconds: steersman.compose.containers.seconds
+steersman.compose.convert.seconds: steersman_cli.compose.containers.seconds
 steersman.compose.networking: module
 steersman.compose.networking.NETWORK: value
-steersman.compose.networking.Notes: steersman.compose.notes.Notes
+steersman.compose.networking.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.networking.by_name: '(name, service, linked, selector, labelled)'
 steersman.compose.networking.check_network: '(network, notes)'
 steersman.compose.networking.check_service: '(service, notes, *, local)'
@@ -152,7 +152,7 @@ steersman.compose.networking.headless_services: '(name, service, linked, selecto
 steersman.compose.networking.labels: (service)
 steersman.compose.networking.links: (project)
 steersman.compose.networking.names: '(name, service, linked=())'
-steersman.compose.networking.object_name: steersman.compose.storage.object_name
+steersman.compose.networking.object_name: steersman_cli.compose.storage.object_name
 steersman.compose.networking.open_door: '(name, service, selector, labelled)'
 steersman.compose.networking.policies: '(project, labelled)'
 steersman.compose.networking.published: '(name, service, selector, labelled, *, local)'
@@ -183,7 +183,7 @@ steersman.compose.running: module
 steersman.compose.running.ApiError: steersman.errors.ApiError
 steersman.compose.running.AsyncClient: steersman.client.AsyncClient
 steersman.compose.running.BAD: value
-steersman.compose.running.Conversion: steersman.compose.convert.Conversion
+steersman.compose.running.Conversion: steersman_cli.compose.convert.Conversion
 steersman.compose.running.FAILURE_REASONS: value
 steersman.compose.running.Job: steersman.types.batch.Job
 steersman.compose.running.KINDS: value
@@ -193,7 +193,7 @@ steersman.compose.running.OURS: value
 steersman.compose.running.POLL_S: value
 steersman.compose.running.PROJECT: value
 steersman.compose.running.Pod: steersman.types.core.Pod
-steersman.compose.running.Project: steersman.compose.project.Project
+steersman.compose.running.Project: steersman_cli.compose.project.Project
 steersman.compose.running.ProjectRunner: 'class (client, project, namespace, say)'
 steersman.compose.running.ProjectRunner.check_mounts: 'async (conversion, name)'
 steersman.compose.running.ProjectRunner.down: 'async (*, volumes)'
@@ -211,21 +211,21 @@ steersman.compose.running.UpOptions: 'class (wait=True, no_deps=False, force_rec
 steersman.compose.running.VOLUMES: value
 steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.scheduling: module
-steersman.compose.scheduling.Notes: steersman.compose.notes.Notes
+steersman.compose.scheduling.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.scheduling.placement: '(service, selector, notes)'
 steersman.compose.scheduling.protect_data: '(service, pod, selector, notes)'
 steersman.compose.scheduling.replicas: (service)
 steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
-steersman.compose.scheduling.uses_gpus: steersman.compose._gpus.uses_gpus
+steersman.compose.scheduling.uses_gpus: steersman_cli.compose._gpus.uses_gpus
 steersman.compose.storage: module
 steersman.compose.storage.DEFAULT_CLAIM_SIZE: value
 steersman.compose.storage.FILE: value
 steersman.compose.storage.FILE_KEY: value
 steersman.compose.storage.MAX_COPIED_FILE_BYTES: value
-steersman.compose.storage.Notes: steersman.compose.notes.Notes
+steersman.compose.storage.Notes: steersman_cli.compose.notes.Notes
 steersman.compose.storage.PodStorage: 'class (volumes=..., mounts=..., fill=..., tmpfs=..., sources=...)'
 steersman.compose.storage.PodStorage.add: '(name, source, target, **options)'
-steersman.compose.storage.ProjectError: steersman.compose.project.ProjectError
+steersman.compose.storage.ProjectError: steersman_cli.compose.project.ProjectError
 steersman.compose.storage.SIZE: value
 steersman.compose.storage.SMALL: value
 steersman.compose.storage.Storage: 'class (project, labelled, *, local, directory=None, existing=())'
@@ -237,7 +237,7 @@ steersman.compose.storage.Storage.of_service: '(name, service, notes)'
 steersman.compose.storage.TMPFS_OPTION: value
 steersman.compose.storage.object_name: (text)
 steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
-steersman.compose.storage.replicas: steersman.compose.scheduling.replicas
+steersman.compose.storage.replicas: steersman_cli.compose.scheduling.replicas
 steersman.config: module
 steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''', login=None, image_namespace='''')'
 steersman.config.ConfigError: callable
@@ -248,7 +248,7 @@ steersman.config.load: '(path=None, cluster='''')'
 steersman.config.read: (path)
 steersman.config.read_text: steersman.texts.read_text
 steersman.config.save: '(cluster, path=None, *, make_current=True)'
-steersman.config.write_atomically: steersman._shared.files.write_atomically
+steersman.config.write_atomically: steersman._files.write_atomically
 steersman.csivolumes: module
 steersman.csivolumes.attachment_name: '(driver, handle, node)'
 steersman.csivolumes.name_on_node: '(driver, handle)'
@@ -336,10 +336,10 @@ steersman.images.archives.OCI_INDEX: value
 steersman.images.archives.OCI_MANIFEST: value
 steersman.images.archives.PACKED: value
 steersman.images.archives.PIECE: value
-steersman.images.archives.Reference: steersman.images.reference.Reference
+steersman.images.archives.Reference: steersman_common.images.reference.Reference
 steersman.images.archives.opened: (source)
 steersman.images.archives.total: (blobs)
-steersman.images.archives.unpacked: steersman.images.packing.unpacked
+steersman.images.archives.unpacked: steersman_common.images.packing.unpacked
 steersman.images.buildah: module
 steersman.images.buildah.BUILD: value
 steersman.images.buildah.BuildError: callable
@@ -354,9 +354,9 @@ steersman.images.buildah.Buildah.push_to_cluster: (name)
 steersman.images.buildah.Buildah.remove: (name)
 steersman.images.buildah.Buildah.take: (name)
 steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.buildah.ClusterRegistry: steersman.images.cluster_registry.ClusterRegistry
+steersman.images.buildah.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.images.buildah.REGISTRIES: value
-steersman.images.buildah.Reference: steersman.images.reference.Reference
+steersman.images.buildah.Reference: steersman_common.images.reference.Reference
 steersman.images.buildah.buildah: '(cluster, program=''buildah'')'
 steersman.images.buildah.ensure: (say)
 steersman.images.buildah.renamed: steersman.deprecation.renamed
@@ -376,12 +376,12 @@ steersman.images.cluster_registry.ClusterRegistry.put_manifest: '(image, media_t
 steersman.images.cluster_registry.ClusterRegistry.remove: (image)
 steersman.images.cluster_registry.ClusterRegistry.stored_name: (image)
 steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
-steersman.images.cluster_registry.ImageNameError: steersman.images.reference.ImageNameError
+steersman.images.cluster_registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.cluster_registry.MANIFESTS: value
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
-steersman.images.cluster_registry.Reference: steersman.images.reference.Reference
+steersman.images.cluster_registry.Reference: steersman_common.images.reference.Reference
 steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
-steersman.images.cluster_registry.parse: steersman.images.reference.parse
+steersman.images.cluster_registry.parse: steersman_common.images.reference.parse
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
@@ -410,10 +410,10 @@ steersman.images.registry.ClusterRegistry.remove: (image)
 steersman.images.registry.ClusterRegistry.stored_name: (image)
 steersman.images.registry.ConfigError: steersman.config.ConfigError
 steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
-steersman.images.registry.ImageNameError: steersman.images.reference.ImageNameError
+steersman.images.registry.ImageNameError: steersman_common.images.reference.ImageNameError
 steersman.images.registry.MANIFESTS: value
 steersman.images.registry.READ_TIMEOUT_S: value
-steersman.images.registry.Reference: steersman.images.reference.Reference
+steersman.images.registry.Reference: steersman_common.images.reference.Reference
 steersman.images.registry.Registry: 'class (server, tls, headers=None, server_name='''', namespace='''', fallback_namespace='''')'
 steersman.images.registry.Registry.__enter__: ()
 steersman.images.registry.Registry.blob: '(image, digest)'
@@ -427,18 +427,18 @@ steersman.images.registry.Registry.remove: (image)
 steersman.images.registry.Registry.stored_name: (image)
 steersman.images.registry.SILENT_S: value
 steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False, namespace='''')'
-steersman.images.registry.parse: steersman.images.reference.parse
+steersman.images.registry.parse: steersman_common.images.reference.parse
 steersman.images.registry.server_of: steersman.kubeconfig.server_of
 steersman.images.transfer: module
-steersman.images.transfer.Archive: steersman.images.archives.Archive
-steersman.images.transfer.ArchiveError: steersman.images.archives.ArchiveError
-steersman.images.transfer.ArchiveWriter: steersman.images.archives.ArchiveWriter
-steersman.images.transfer.ClusterRegistry: steersman.images.cluster_registry.ClusterRegistry
+steersman.images.transfer.Archive: steersman_cli.images.archives.Archive
+steersman.images.transfer.ArchiveError: steersman_cli.images.archives.ArchiveError
+steersman.images.transfer.ArchiveWriter: steersman_cli.images.archives.ArchiveWriter
+steersman.images.transfer.ClusterRegistry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.images.transfer.INDEXES: value
 steersman.images.transfer.IO: typing.IO
-steersman.images.transfer.Image: steersman.images.archives.Image
-steersman.images.transfer.Reference: steersman.images.reference.Reference
-steersman.images.transfer.Registry: steersman.images.cluster_registry.ClusterRegistry
+steersman.images.transfer.Image: steersman_cli.images.archives.Image
+steersman.images.transfer.Reference: steersman_common.images.reference.Reference
+steersman.images.transfer.Registry: steersman_cli.images.cluster_registry.ClusterRegistry
 steersman.images.transfer.load: '(archive, registry, names, say)'
 steersman.images.transfer.renamed_names: steersman.deprecation.renamed_names
 steersman.images.transfer.save: '(registry, names, out, say)'
@@ -458,7 +458,7 @@ steersman.kubeconfig.read_text: steersman.texts.read_text
 steersman.kubeconfig.server_of: (cluster)
 steersman.kubeconfig.without: '(present, name, successor='''')'
 steersman.kubeconfig.write: '(path, content)'
-steersman.kubeconfig.write_atomically: steersman._shared.files.write_atomically
+steersman.kubeconfig.write_atomically: steersman._files.write_atomically
 steersman.labels: module
 steersman.labels.NODE_RESTRICTION: value
 steersman.labels.REGION_LABEL: value
@@ -584,12 +584,12 @@ steersman.packages.charts.chart_name: '(text, repository='''')'
 steersman.packages.charts.merged: '(first, second)'
 steersman.packages.charts.read_text: steersman.texts.read_text
 steersman.packages.charts.read_values: (files)
-steersman.packages.charts.repositories: steersman.packages.repositories.repositories
+steersman.packages.charts.repositories: steersman_cli.packages.repositories.repositories
 steersman.packages.repositories: module
 steersman.packages.repositories.path: ()
 steersman.packages.repositories.repositories: ()
 steersman.packages.repositories.save: (entries)
-steersman.packages.repositories.write_atomically: steersman._shared.files.write_atomically
+steersman.packages.repositories.write_atomically: steersman._files.write_atomically
 steersman.policies: module
 steersman.policies.FUNCTIONS: value
 steersman.policies.Function: 'class (name, role, resources=(), operations=())'
@@ -682,7 +682,7 @@ steersman.snapshots.MAX_FRAME_BYTES: value
 steersman.snapshots.Report: 'class (header, chunks, bytes, records, keys, sealed, sha256)'
 steersman.snapshots.SnapshotFileError: callable
 steersman.snapshots.TRAILER: value
-steersman.snapshots.open_atomically: steersman._shared.files.open_atomically
+steersman.snapshots.open_atomically: steersman._files.open_atomically
 steersman.snapshots.read: (path)
 steersman.snapshots.save: 'async (parts, path, progress=...)'
 steersman.snapshots.verify: (path)
@@ -701,7 +701,7 @@ steersman.streams.copy_to: 'async (client, pod, source, target, *, namespace='''
 steersman.streams.ended: (frame)
 steersman.streams.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.streams.run: 'async (client, pod, command, *, namespace='''', container='''', stdin=None)'
-steersman.streams.send_input: steersman._shared.frames.send_input
+steersman.streams.send_input: steersman._streamframes.send_input
 steersman.sync: module
 steersman.sync.Answer: steersman.answers.Answer
 steersman.sync.ApiError: steersman.errors.ApiError

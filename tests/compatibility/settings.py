@@ -15,8 +15,8 @@ from typing import Any
 import click
 import yaml
 
-from steersman.cli.common.groups import ExtensibleGroup
-from steersman.cli.main import steer
+from steersman_cli.framework.groups import ExtensibleGroup
+from steersman_cli.main import steer
 
 REMEDY = "read the old name where the new one is not given"
 ROOT = Path(__file__).resolve().parents[2]

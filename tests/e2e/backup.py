@@ -28,8 +28,8 @@ from typing import Any
 
 from lab import cluster, images
 from lab.drill.applications import stateful_set
-from steersman.images.cluster_registry import ClusterRegistry
-from steersman.images.reference import parse
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images.reference import parse
 from tests.e2e import backupcases
 from tests.e2e.raised import Document, Lab, eventually, own_topology
 from tests.ports import free_ports

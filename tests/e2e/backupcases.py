@@ -8,8 +8,8 @@ import subprocess
 from pathlib import Path
 
 from lab.drill.applications import BUSYBOX, stateful_set
-from steersman._shared.localvolumes import PROVISIONER
 from steersman.types import Pod
+from steersman_common.localvolumes import PROVISIONER
 from tests.e2e.raised import STEER, Document, Lab, eventually
 
 NAMESPACE, POD = "cases", "app-0"

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from lab.drill.applications import BUSYBOX
-from steersman._backup import catalog
-from steersman._backup.restic import Restic
 from steersman.clock import SystemEntropy
 from steersman.types import Node
+from steersman_cli.backup import catalog
+from steersman_cli.backup.restic import Restic
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
 from tests.e2e.test_backup import repository_flags, start_database

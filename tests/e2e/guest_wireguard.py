@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from steersman._shared.podencryption import published_keys
 from steersman.types import Node
+from steersman_common.podencryption import published_keys
 from tests.e2e.raised import Lab, eventually, own_topology, pod
 
 SERVER = "mkdir /www && head -c 200000 /dev/zero >/www/file && exec httpd -f -p 8080 -h /www"

@@ -13,8 +13,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from steersman import debian
 from steersman.types import Pod
+from steersman_cli.machine import debian
 from tests.e2e.raised import ROOT, Lab, eventually, own_topology, pod
 
 IMAGE = "postgres-patroni:15"

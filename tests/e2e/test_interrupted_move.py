@@ -13,13 +13,13 @@ from uuid import uuid4
 import pytest
 
 from lab.drill.applications import BUSYBOX
-from steersman._shared import localvolumes as local
-from steersman._volumes import placement, transfer
-from steersman._volumes.listing import Volume, list_volumes
-from steersman._volumes.moving import move
-from steersman._volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman.client import AsyncClient
 from steersman.types import Node
+from steersman_cli.volumes import placement, transfer
+from steersman_cli.volumes.listing import Volume, list_volumes
+from steersman_cli.volumes.moving import move
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_common import localvolumes as local
 from tests.e2e.raised import Document, Lab, eventually
 from tests.interruptions import Scenario, interrupt_each_step, run
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from node.envoy import sandbox
-from steersman._shared import mesh, tracing
 from steersman.types import Node
+from steersman_common import mesh, tracing
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 ASK = "timeout 5 wget -q -S -O - http://{}/ 2>&1"

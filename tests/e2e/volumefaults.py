@@ -28,8 +28,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from steersman._shared.localvolumes import DEFAULT_PARENT, LAYOUT
 from steersman.types import Pod
+from steersman_common.localvolumes import DEFAULT_PARENT, LAYOUT
 from tests.e2e.raised import Document, Lab, eventually, own_topology, pod, uptime
 
 COUNT = (

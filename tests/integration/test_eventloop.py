@@ -7,7 +7,7 @@ from tests.patience import PATIENCE_S
 
 ECHOES = """
 import asyncio, time, grpc
-from steersman._shared.eventloop import EventLoop
+from steersman_common.eventloop import EventLoop
 
 async def echo(_, context):
     while (message := await context.read()) is not grpc.aio.EOF:

@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from tests.interruptions import Scenario, interrupt_each_step
 
 

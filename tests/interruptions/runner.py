@@ -96,7 +96,7 @@ def _run_in_child(command: Command, env: dict[str, str], target: str, output: IO
 
 
 def _exit_status(command: Command) -> int:
-    from steersman.cli import main
+    from steersman_cli import main
 
     try:
         returned = command() if callable(command) else main.run([str(word) for word in command])

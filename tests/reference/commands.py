@@ -16,7 +16,7 @@ DESCRIBED_DEFAULT = re.compile(r"\s*\[default: (.*)\]\s*$", re.DOTALL)
 
 
 def client_blocks() -> Iterator[str]:
-    from steersman.cli.main import steer
+    from steersman_cli.main import steer
 
     return command_blocks(click.Context(steer, info_name="steer"))
 

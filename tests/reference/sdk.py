@@ -7,8 +7,10 @@ import copy
 import re
 import textwrap
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 
+from steersman._moved import DEPRECATED, MOVED, RENAMED
 from tests.reference.markdown import code_block, code_list, link_to_heading, prose, summary, table
 
 SDK = Path(__file__).resolve().parents[2] / "sdk"
@@ -46,9 +48,12 @@ def blocks() -> Iterator[str]:
 
 
 def _public_modules() -> Iterator[tuple[str, ast.Module]]:
-    """Every public module that defines something. That leaves out the deprecated aliases of internal modules."""
-    for path in sorted((SDK / "steersman").rglob("*.py")):
-        name = ".".join(path.relative_to(SDK).with_suffix("").parts)
+    """Every public module that defines something and is not deprecated."""
+    paths = {".".join(path.relative_to(SDK).with_suffix("").parts): path for path in (SDK / "steersman").rglob("*.py")}
+    for old, new in MOVED.items():
+        if old not in RENAMED and old.removeprefix("steersman.") not in DEPRECATED:
+            paths[old] = Path(str(import_module(new).__file__))
+    for name, path in sorted(paths.items()):
         if not NOT_PUBLIC.search(name):
             module = ast.parse(path.read_text())
             if any(_definitions(module)):

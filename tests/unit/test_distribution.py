@@ -55,7 +55,8 @@ def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
         name: {file.split("/")[0] for file in wheel.namelist() if ".dist-info/" not in file}
         for name, wheel in wheels.items()
     }
-    assert tops == {"whole": {"steersman", "steersman_servers"}, "client": {"steersman"}}
+    client = {"steersman", "steersman_cli", "steersman_common"}
+    assert tops == {"whole": client | {"steersman_servers"}, "client": client}
 
 
 def test_no_index_is_asked_for_a_name_of_ours(wheels: dict[str, ZipFile]) -> None:
@@ -77,7 +78,10 @@ def test_pip_replaces_one_by_the_other(wheels: dict[str, ZipFile]) -> None:
 def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
     files = set(wheels["whole"].namelist())
     modules = (find_spec(entry.partition(":")[0]).origin for entry in steersman_servers.ENTRIES.values())
-    packages = {f"steersman_servers/{Path(module).relative_to(ROOT)}" for module in modules}
+    packages = {
+        f"steersman_servers/{Path(module).relative_to(ROOT)}".removeprefix("steersman_servers/cli/")
+        for module in modules
+    }
     generated = {"steersman/v1/objects_pb2.py", "steersman_servers/control/registry/schemas.json.gz"}
     data = {
         "steersman_servers/control/ui/index.html",
@@ -96,3 +100,29 @@ def test_every_entry_point_leads_to_a_command() -> None:
     commands = [resolve_name(point) for point in points if point.startswith("steersman_servers:")]
     assert len(commands) == len(points) - 1  # `steer` itself is a function
     assert all(isinstance(command, click.Command) for command in commands)
+
+
+def test_the_client_alone_has_steer_and_names_the_installation_that_has_the_rest(wheels, tmp_path) -> None:
+    wheels["client"].extractall(tmp_path)
+
+    def run(*words: str) -> subprocess.CompletedProcess[str]:
+        # Only the wheel's metadata counts, and -S hides the checkout.
+        script = (
+            "import importlib.metadata as m, runpy; "
+            "m.distributions = lambda: m.Distribution.discover(path=['.']); "
+            "runpy.run_module('steersman.cli', run_name='__main__', alter_sys=True)"
+        )
+        environment = {"PYTHONPATH": str(Path(click.__file__).parents[1]), "HOME": str(tmp_path)}
+        argv = [sys.executable, "-S", "-c", script, *words]
+        return subprocess.run(argv, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+
+    assert "port-forward" in run("--help").stdout
+    for words in ("lab status", "cluster list", "ingress check"):
+        result = run(*words.split())
+        assert (result.returncode, "needs the full installation" in result.stderr) == (1, True), result.stderr
+
+
+def test_the_client_knows_the_commands_that_the_full_installation_adds() -> None:
+    points = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]
+    for group in map(resolve_name, ("steersman_cli.main:steer", "steersman_cli.commands.admin.cluster:cluster")):
+        assert set(group.server_commands) == set(points[group.extensions])

@@ -21,7 +21,10 @@ PAGES = sorted(
         if page.relative_to(ROOT).parts[0] != "build"
     }
 )
-SOURCE_DIRECTORIES = ("ansible", "bench", "control", "examples", "lab", "monitoring", "net", "node", "proto", "scripts")
+SOURCE_DIRECTORIES = (
+    *("ansible", "bench", "cli", "common", "control", "examples", "installer"),
+    *("lab", "monitoring", "net", "node", "proto", "scripts"),
+)
 SOURCE_SUFFIXES = ("", ".j2", ".js", ".proto", ".py", ".sh", ".toml", ".yaml", ".yml")
 TOP_LEVEL = "|".join((*SOURCE_DIRECTORIES, "docs", "sdk", "tests"))
 

@@ -37,7 +37,7 @@ from control.api.authorization.notation import (
 from control.api.authorization.rules import EVERYTHING, Rule
 from control.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
 from control.registry.kinds.rbac import GROUP
-from steersman.images import _namespaces
+from steersman_common.images import namespaces
 
 LABELS: Final = {"kubernetes.io/bootstrapping": "rbac-defaults"}
 # annotation: "true" lets the reconciliation repair it
@@ -226,7 +226,7 @@ CLUSTER_ROLES: Final[Mapping[str, tuple[Rule, ...]]] = {
     "system:aggregate-to-admin": _ADMIN,
     "system:aggregate-to-edit": _EDIT,
     "system:aggregate-to-view": _VIEW,
-    "steersman:image-editor": rules(("create delete get list", _namespaces.GROUP, _namespaces.RESOURCE)),
+    "steersman:image-editor": rules(("create delete get list", namespaces.GROUP, namespaces.RESOURCE)),
     "system:aggregated-metrics-reader": rules(  # as metrics-server ships it
         (READ, "metrics.k8s.io", "nodes pods")
     ),

@@ -23,7 +23,7 @@ from control.api.authorization.access import Access
 from control.api.authorization.default_roles import NODE_RULES
 from control.api.authorization.rules import allows
 from control.store.interface import Store
-from steersman.images import _namespaces
+from steersman_common.images import namespaces
 
 PODS, NODES = "/core/pods/", "/core/nodes/"
 CLAIMS, VOLUMES = "/core/persistentvolumeclaims/", "/core/persistentvolumes/"
@@ -63,7 +63,7 @@ class NodeAuthorizer:
                     return _lease(node, access)
                 case "csinodes", "storage.k8s.io":
                     return _csi_node(node, access)
-                case _namespaces.RESOURCE, _namespaces.GROUP:
+                case namespaces.RESOURCE, namespaces.GROUP:
                     return self._images(node, access)
                 case "nodes", "":
                     return _node(node, access)

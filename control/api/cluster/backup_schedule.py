@@ -21,11 +21,11 @@ from control.api.context import ApiContext
 from control.api.errors import from_store
 from control.identity import Caller
 from control.store.interface import Store, StoreError
-from steersman._shared.backups import schedule_failure, schedule_problem
 from steersman.answers import Finding
 from steersman.clock import parse_time
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.backups import schedule_failure, schedule_problem
 
 Status = pb.BackupScheduleStatus
 

@@ -27,12 +27,12 @@ from control.api.errors import no_leader
 from control.api.grpc.forwarding_client import CALL_BYTES, RESPONSES, BrokenError, ForwardingClient
 from control.api.leadership import Leadership
 from control.identity import Caller, forwarded_metadata, identified
-from steersman._shared.cancellation import is_cancelled
 from steersman.clock import Clock, Entropy
 from steersman.errors import DETAILS_KEY, ApiError
 from steersman.transport import CHANNEL_OPTIONS
 from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc, scheduling_pb2_grpc
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.cancellation import is_cancelled
 
 DEFAULT_DEADLINE_S: Final = 30.0  # of calls whose client set none
 MARGIN_S: Final = 0.05  # kept back from the deadline, so that the answer "timeout" still arrives

@@ -15,10 +15,10 @@ from control.duplex import Duplex
 from control.identity import Caller
 from control.insight.why.inspector import Right, Unchecked
 from control.insight.why.source import Source
-from steersman._shared.inspections import RESPONSE_TIMEOUT_S, Question
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1.streams_pb2 import InspectStart, StreamFrame
+from steersman_common.inspections import RESPONSE_TIMEOUT_S, Question
 
 OpenStream = Callable[[StreamFrame], Awaitable[Duplex]]
 QUESTION_TIMEOUT_S: Final = RESPONSE_TIMEOUT_S + 2

@@ -34,10 +34,10 @@ from control.insight.why.view import ReadLog, View
 from control.registry import Resource
 from control.registry.kinds.metrics import CLAIM_METRICS
 from control.store.interface import StoreError
-from steersman._shared.inspections import Url
 from steersman.answers import Answer, LogReference
 from steersman.errors import ApiError, bad_request, not_found
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.inspections import Url
 
 R = TypeVar("R")
 USAGE_TIMEOUT_S: Final = 1.0  # for the leader's metrics; an answer is useful without them

@@ -15,8 +15,8 @@ from cryptography import x509
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import HistogramMetricFamily, Metric
 
-from steersman._shared.histogram import cumulative
 from steersman.clock import Clock
+from steersman_common.histogram import cumulative
 
 HOUR_S, DAY_S = 3600.0, 86400.0
 _HOURS, _DAYS = (0, 0.5, 1, 2, 6, 12), (1, 2, 4, 7, 30, 90, 180, 360)

@@ -10,7 +10,7 @@ import re
 from typing import Final, NamedTuple
 
 from control.api.authorization import Access
-from steersman.images import _namespaces, reference
+from steersman_common.images import namespaces, reference
 
 ROOT: Final = "/v2/"
 LIST_PATH: Final = "/v2/_images"  # every name with its size: what `steer image list` shows
@@ -55,14 +55,14 @@ def repository_path(path: str) -> RepositoryPath | None:
     if match is None:
         return None
     parsed = reference.parse(match["name"])
-    namespace, name = _namespaces.namespace_of(parsed), _namespaces.unqualified(parsed)
-    stored = _namespaces.qualified(name, namespace)
+    namespace, name = namespaces.namespace_of(parsed), namespaces.unqualified(parsed)
+    stored = namespaces.qualified(name, namespace)
     return RepositoryPath(stored.repository, namespace, name.repository, match["part"] or "tags", match["target"] or "")
 
 
 def in_namespace(verb: str, namespace: str) -> Access:
     """An access to the images of a namespace."""
-    return Access(verb, _namespaces.GROUP, _namespaces.RESOURCE, namespace)
+    return Access(verb, namespaces.GROUP, namespaces.RESOURCE, namespace)
 
 
 def required_access(method: str, path: str, listed_namespace: str) -> Access:

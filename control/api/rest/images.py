@@ -5,7 +5,7 @@
 
 `imagepaths.py` defines the permissions. Writes are forwarded to the leader, which alone stores names; any member
 answers reads. The names of repositories are those that pods use: `web` is docker.io/library/web. A namespace's images
-have qualified names (`steersman.images._namespaces`), and reading such a name falls back to the cluster-wide image, as
+have qualified names (`steersman_common.images.namespaces`), and reading such a name falls back to the cluster-wide image, as
 a pod would.
 """
 
@@ -38,7 +38,7 @@ from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry, MissingContentError, TooFewCopiesError
 from control.store.interface import StoreError
 from steersman.errors import ApiError, bad_request
-from steersman.images import reference
+from steersman_common.images import reference
 
 ACTOR: Final = "Steersman-User"  # the caller on whose behalf a member forwards a request to the leader
 FORWARDED_HEADERS: Final = ("Content-Type", "Content-Length", "Content-Range", "Accept")

@@ -13,9 +13,9 @@ from urllib.parse import parse_qsl
 
 from control.api.reads import paging
 from control.api.writes.parameters import MAX_INT64
-from steersman._shared.durations import parse_duration
 from steersman.errors import Cause, bad_request, invalid
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.durations import parse_duration
 
 Query = Mapping[str, str]
 EMPTY: Final[Query] = {}

@@ -26,8 +26,8 @@ from control.controllers.network.loadbalancer import addresses
 from control.controllers.nodes.nodelifecycle import LEASE_S, REUNION_S, Heartbeats, heartbeat_period
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
-from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import EndpointSlice, Node, Service
+from steersman_common.annotations import ANNOUNCED_BY
 
 NAME: Final = "announcer"
 SILENT_S: Final = 2.2  # two missed heartbeats of a second each, plus a margin: under 3 s including the takeover

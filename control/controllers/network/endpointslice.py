@@ -34,11 +34,11 @@ from control.views import Pod
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
-from steersman._shared.labels import ZONE_LABEL
 from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Node, Service
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from steersman.types.core import ObjectReference, ServicePort
+from steersman_common.labels import ZONE_LABEL
 
 NAME = "endpointslice-controller"
 SLICE_MAX = 100  # endpoints; Kubernetes' default: a change sends at most this many to every node

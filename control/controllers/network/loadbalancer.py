@@ -26,10 +26,10 @@ from control.controllers.network.addresspool import AddressPool
 from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman._shared import nodebalancer
-from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.errors import ApiError
 from steersman.types import Namespace, Service
+from steersman_common import nodebalancer
+from steersman_common.annotations import ANNOUNCED_BY
 
 NAME: Final = "service-lb-controller"
 CLASS: Final = "steersman.io/load-balancer"  # spec.loadBalancerClass of Services that want ours and no other

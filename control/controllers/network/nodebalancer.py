@@ -21,7 +21,9 @@ from control.controllers.network.endpointslice import service_of
 from control.controllers.network.loadbalancer import ALL, CLASS, Options, balanced, is_on_nodes
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman._shared.nodebalancer import (
+from steersman.types import EndpointSlice, Namespace, Node, Service
+from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
+from steersman_common.nodebalancer import (
     NO_NODE,
     OTHER_CONTROLLER,
     PORT_CONFLICT,
@@ -34,8 +36,6 @@ from steersman._shared.nodebalancer import (
     parse_ports,
     port_name,
 )
-from steersman.types import EndpointSlice, Namespace, Node, Service
-from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
 
 NAME: Final = "node-lb-controller"
 CLOUD_FINALIZER: Final = "service.kubernetes.io/load-balancer-cleanup"  # cloud controllers add it before they begin

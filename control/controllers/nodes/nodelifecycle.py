@@ -36,12 +36,12 @@ from control.views import NODE_NOT_READY, Pod
 from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman._shared.annotations import fenced_by_lease
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Node
 from steersman.types.core import Taint
 from steersman.types.meta import Condition
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.annotations import fenced_by_lease
 
 NAME = "node-controller"
 LEASE_S = 8.0

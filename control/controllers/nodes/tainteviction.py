@@ -9,7 +9,7 @@ object goes when the agent has stopped it. Nobody knows what a lost node still r
 - One that must never run twice (of a StatefulSet, or with a volume that one node at a time may use) is left alone, and
   so is one that nobody would replace. They run on, or again, when the node is back. A person who knows better deletes
   the pod with force or taints the node `node.kubernetes.io/out-of-service`.
-- One that asks to be fenced by lease (`steersman._shared.annotations`) was stopped by its node: see `fence_over`.
+- One that asks to be fenced by lease (`steersman_common.annotations`) was stopped by its node: see `fence_over`.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from typing import Final
 from control.scheduler.taints import NO_EXECUTE, UNREACHABLE, eviction_time, tolerates
 from control.views import Pod
 from steersman._reconciliation.intents import NORMAL, Delete, Patch, Plan, RecordEvent
-from steersman._shared.annotations import fenced_by_lease
 from steersman.clock import rfc3339
 from steersman.types.core import ObjectReference, Taint
 from steersman.types.meta import Condition
+from steersman_common.annotations import fenced_by_lease
 
 OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 PER_ROUND: Final = 200

@@ -21,7 +21,6 @@ from control.views import Pod
 from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent, Result
-from steersman._shared.csivolumes import attachment_name, name_on_node
 from steersman.types import Node
 from steersman.types.storage import (
     CSIDriver,
@@ -30,6 +29,7 @@ from steersman.types.storage import (
     PersistentVolumeClaim,
     VolumeAttachment,
 )
+from steersman_common.csivolumes import attachment_name, name_on_node
 
 NAME: Final = "attachdetach-controller"
 FORCE_S: Final = (

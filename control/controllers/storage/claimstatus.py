@@ -8,10 +8,10 @@ from typing import Any, Final
 from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Plan, RecordEvent, UpdateStatus
-from steersman._shared import localvolumes as local
 from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common import localvolumes as local
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
 OWN_CONDITIONS: Final = (RESIZE_PENDING, *local.PROBLEMS)

@@ -41,12 +41,12 @@ from steersman._reconciliation.intents import (
     Result,
     UpdateStatus,
 )
-from steersman._shared.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
-from steersman._shared.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TrashedVolume, period_of
 from steersman.clock import rfc3339
-from steersman.references import claim_names
 from steersman.types import Namespace, Node, core
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
+from steersman_common.references import claim_names
+from steersman_common.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TrashedVolume, period_of
 
 NAME: Final = "persistentvolume-binder"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"  # given by the API when the object is made

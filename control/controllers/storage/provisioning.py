@@ -15,7 +15,9 @@ from typing import Any, Final
 from control.scheduler.volumes import NO_PROVISIONER, requested_size, size
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
-from steersman._shared.localvolumes import (
+from steersman.types import Node
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.localvolumes import (
     COPY_OF,
     DEFAULT_PARENT,
     FINALIZER,
@@ -26,9 +28,7 @@ from steersman._shared.localvolumes import (
     is_local,
     name_on_node,
 )
-from steersman._shared.trash import PERIOD
-from steersman.types import Node
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.trash import PERIOD
 
 HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
 PROVISIONER_ANNOTATIONS: Final = (

@@ -1,6 +1,6 @@
 """Moves deleted volumes to the trash, restores them for claims that name them, and expires them.
 
-The binder calls `move_to_trash`, and the controller here does the rest. `steersman._shared.trash` describes the states.
+The binder calls `move_to_trash`, and the controller here does the rest. `steersman_common.trash` describes the states.
 Each step is one write, and at every moment the data has a PersistentVolume, a TrashedVolume or both.
 """
 
@@ -25,11 +25,11 @@ from steersman._reconciliation.intents import (
     RecordEvent,
     Result,
 )
-from steersman._shared import localvolumes as local
-from steersman._shared.trash import NAMESPACE_UID, RESTORED_FROM, RESTORING, TrashedVolume, restore_problem
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common import localvolumes as local
+from steersman_common.trash import NAMESPACE_UID, RESTORED_FROM, RESTORING, TrashedVolume, restore_problem
 
 CLOCK_GRACE_S: Final = 600.0  # a new leader expires nothing sooner, so that NTP can correct its clock after a boot
 REMEMBERED_UIDS: Final = 20  # predecessors of a restored volume

@@ -18,7 +18,7 @@ from control.controllers.workloads import job_policies as policies
 from control.controllers.workloads.pods import GENERATED_BASE_MAX, deletion_rank
 from control.views import Job, Pod
 from steersman._reconciliation.intents import Patch
-from steersman._shared.annotations import JOB_FAILED
+from steersman_common.annotations import JOB_FAILED
 
 PREFIX = "batch.kubernetes.io/"
 FINALIZER = f"{PREFIX}job-tracking"

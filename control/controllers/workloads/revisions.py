@@ -19,8 +19,8 @@ from control.controllers.framework.ownerreferences import claim, controller_refe
 from control.controllers.workloads.rollout import NAME_MAX, template_hash
 from control.views import ControllerRevision, DaemonSet, StatefulSet
 from steersman._reconciliation.intents import Create, Delete, Patch, Plan
-from steersman._shared.names import LABEL_MAX
-from steersman.changes import LAST_APPLIED
+from steersman_common.changes import LAST_APPLIED
+from steersman_common.names import LABEL_MAX
 
 HASH_LABEL: Final = "controller-revision-hash"  # of pods: which revision they are of
 

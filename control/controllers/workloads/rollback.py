@@ -16,7 +16,7 @@ from control.controllers.workloads.deployment_status import PROGRESSING, TIMED_O
 from control.views import Deployment, ReplicaSet
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Patch, Plan, RecordEvent
-from steersman._shared.annotations import ROLLBACK, ROLLED_BACK
+from steersman_common.annotations import ROLLBACK, ROLLED_BACK
 
 MAX_FAILED_NAMES: Final = 10  # how many names of failed ReplicaSets are noted; the same as the number of revisions kept
 

@@ -15,8 +15,8 @@ from typing import Any
 import msgspec
 
 from control.views import Deployment, ReplicaSet
-from steersman.changes import LAST_APPLIED
 from steersman.types.apps import RollingUpdateDeployment
+from steersman_common.changes import LAST_APPLIED
 
 HASH_LABEL = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"

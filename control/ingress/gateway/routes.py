@@ -28,8 +28,6 @@ from control.ingress.gateway.views import (
 )
 from control.ingress.nginx.annotations import IDLE_S
 from control.ingress.nginx.values import CONTROL_CHARACTER
-from steersman._shared.durations import parse_duration
-from steersman._shared.inspections import DEFAULT_PORTS
 from steersman.types.proxy import (
     Backend,
     CrossOrigin,
@@ -43,6 +41,8 @@ from steersman.types.proxy import (
     Route,
     TextMatch,
 )
+from steersman_common.durations import parse_duration
+from steersman_common.inspections import DEFAULT_PORTS
 
 PATHS: Final = {"PathPrefix": "prefix", "Exact": "exact", "RegularExpression": "regex"}
 MATCH_TYPES: Final = {"Exact": "exact", "RegularExpression": "regex"}

@@ -16,10 +16,10 @@ from control.ingress.gateway.references import Lookup, Problem
 from control.ingress.gateway.routes import at_port
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
 from control.ingress.rules import ALL, Rule, rank
-from steersman._shared import mesh
-from steersman._shared.inspections import DEFAULT_PORTS
 from steersman.types import Service
 from steersman.types.proxy import Backend, Route
+from steersman_common import mesh
+from steersman_common.inspections import DEFAULT_PORTS
 
 
 def attach(

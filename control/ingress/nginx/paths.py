@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from control.ingress.expressions import Expressions
-from steersman._shared.regexes import tokens
 from steersman.types.proxy import PathMatch, RequestMatch, TextMatch
+from steersman_common.regexes import tokens
 
 LOOKAHEADS: Final = ("(?!", "(?=")
 MAX_LOOKAHEAD_PATH: Final = 1000  # characters; each lookahead repeats the text before it

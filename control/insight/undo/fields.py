@@ -10,7 +10,7 @@ import msgspec
 
 from control.insight.undo.timeline import Document, Version
 from control.registry import Resource
-from steersman.changes import ABSENT, LAST_APPLIED, NAMES, changes
+from steersman_common.changes import ABSENT, LAST_APPLIED, NAMES, changes
 
 USER_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences")
 _INDEPENDENT_KEYS: Final = ("labels", "annotations", "data")  # maps for which absent means the same as empty

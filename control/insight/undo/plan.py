@@ -35,8 +35,8 @@ from control.insight.why.view import View
 from control.registry import copy
 from control.registry.kinds.batch import as_finished
 from control.registry.strategy import FOREGROUND, ORPHAN
-from steersman._backup.objects import first_version
 from steersman.undoing import Step
+from steersman_common.savedobjects import first_version
 
 TRASH: Final = "trashedvolumes.storage.steersman.io"
 MAX_CONFLICTS: Final = 3  # later writes that are named for one object

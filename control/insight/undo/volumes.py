@@ -13,12 +13,12 @@ from control.insight.changes import Change
 from control.insight.undo.plan import Inverse
 from control.insight.undo.timeline import Document, Timeline, is_terminating, timeline_of
 from control.insight.why.view import View
-from steersman._shared import trash
-from steersman._shared.durations import human_duration
-from steersman._shared.localvolumes import PROVISIONED_BY
 from steersman.types import Namespace
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.undoing import Step
+from steersman_common import trash
+from steersman_common.durations import human_duration
+from steersman_common.localvolumes import PROVISIONED_BY
 
 MayPatch = Callable[[Timeline], bool]
 

@@ -53,7 +53,6 @@ from control.insight.why.explanation import Explanation, Grade, by_severity
 from control.insight.why.view import View
 from control.registry import Resource
 from steersman import types
-from steersman._shared.inspections import Url
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
 from steersman.types import KubeObject
@@ -61,6 +60,7 @@ from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ObjectReference
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common.inspections import Url
 
 Document = dict[str, Any]
 Examine = Callable[[View, Any], Iterable[Explanation]]

@@ -12,9 +12,9 @@ from control.insight.why.story import author
 from control.insight.why.view import View
 from control.registry import Resource
 from steersman.answers import Finding
-from steersman.references import config_map_names, secret_names
 from steersman.types import Pod
 from steersman.types.meta import PartialObject
+from steersman_common.references import config_map_names, secret_names
 
 Document = dict[str, Any]
 # Conditions that are bad when they are True; all others are bad when they are False.

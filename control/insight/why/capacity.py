@@ -8,10 +8,10 @@ from typing import Final
 from control.insight.why.explanation import Explanation, Grade
 from control.insight.why.view import View
 from steersman import quantity
-from steersman._shared.localvolumes import DISK_FULL, READ_ONLY
-from steersman.references import claim_names
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.localvolumes import DISK_FULL, READ_ONLY
+from steersman_common.references import claim_names
 
 FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
 NOT_WRITABLE: Final = "cannot write to its volume"

@@ -10,10 +10,10 @@ from control.ingress.acme.secrets import URGENT_AT, certificate_in, is_foreign
 from control.ingress.acme.settings import FAILED, ISSUED, ORDERED
 from control.insight.why.explanation import Explanation, Grade, listed
 from control.insight.why.view import View
-from steersman._shared.inspections import Certificate
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.types import Event, Secret
+from steersman_common.inspections import Certificate
 
 MESSAGE: Final = re.compile(r"Secret (\S+): (.*)", re.DOTALL)
 INVALID: Final = "has no valid TLS certificate"

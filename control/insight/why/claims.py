@@ -10,11 +10,11 @@ from control.insight.why import capacity
 from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
-from steersman._shared.localvolumes import DATA_MISSING, PROBLEMS, PROVISIONER, node_of
 from steersman.answers import Finding
-from steersman.references import claim_names
 from steersman.types import Node, Pod
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, PROVISIONER, node_of
+from steersman_common.references import claim_names
 
 STATE: Final = "is not bound"
 

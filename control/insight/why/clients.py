@@ -12,11 +12,11 @@ from control.insight.why import connections, listeners, podnetwork, resolution, 
 from control.insight.why.explanation import Explanation, Grade, by_severity, listed, several
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
-from steersman._shared import mesh
-from steersman._shared.inspections import Outcome
 from steersman.answers import Finding
 from steersman.types import Namespace, Pod, Service
 from steersman.types.core import ServicePort
+from steersman_common import mesh
+from steersman_common.inspections import Outcome
 
 
 def follow(view: View, service: Service, client_name: str) -> list[Explanation]:

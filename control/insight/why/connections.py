@@ -8,13 +8,13 @@ from typing import NamedTuple
 from control.insight.why.explanation import Explanation, Grade, listed
 from control.insight.why.listeners import target_port
 from control.insight.why.view import View
-from steersman._shared import ingressproxy
-from steersman._shared import networkpolicies as rules
 from steersman.answers import Finding
 from steersman.selectors import from_labels
 from steersman.types import Namespace, Node, Pod, Service
 from steersman.types.core import ServicePort
 from steersman.types.networking import NetworkPolicy
+from steersman_common import ingressproxy
+from steersman_common import networkpolicies as rules
 
 UNREACHABLE = "is unreachable"
 

@@ -15,13 +15,13 @@ from control.insight.why.explanation import Explanation, Grade, finding_of, seve
 from control.insight.why.missing import created_since, how_to_fix, missing, origin_in
 from control.insight.why.pulls import pull_advice
 from control.insight.why.view import View
-from steersman._shared.annotations import JOB_FAILED
-from steersman._shared.devices import DEVICE_UNAVAILABLE
-from steersman._shared.durations import human_duration
 from steersman.answers import Finding, LogReference
-from steersman.references import claim_name
 from steersman.types import Event, Node, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus
+from steersman_common.annotations import JOB_FAILED
+from steersman_common.devices import DEVICE_UNAVAILABLE
+from steersman_common.durations import human_duration
+from steersman_common.references import claim_name
 
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet

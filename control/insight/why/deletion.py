@@ -17,8 +17,8 @@ from control.registry import Resource
 from control.store.history import PastWrite
 from steersman.answers import Finding
 from steersman.clock import rfc3339
-from steersman.references import claim_names
 from steersman.types import Node, Pod
+from steersman_common.references import claim_names
 
 Document = dict[str, Any]
 DELETION_MARK: Final = b'"deletionTimestamp":'

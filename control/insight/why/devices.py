@@ -8,8 +8,8 @@ from typing import Final
 from control.insight.why.explanation import Explanation, Grade, listed
 from control.insight.why.view import View
 from steersman import quantity
-from steersman._shared.devices import TOO_FEW_DEVICES
 from steersman.types import Node, Pod
+from steersman_common.devices import TOO_FEW_DEVICES
 
 PLUGIN_DIRECTORY: Final = "/device-plugins"  # ends the hostPath through which a plug-in registers
 

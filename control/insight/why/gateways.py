@@ -11,8 +11,8 @@ from control.ingress.gateway.statuses import CONTROLLER
 from control.insight.why import requests, services
 from control.insight.why.explanation import Explanation, Grade, conditions_of
 from control.insight.why.view import View
-from steersman._shared.inspections import Url
 from steersman.answers import Finding
+from steersman_common.inspections import Url
 
 Document = dict[str, Any]
 GROUP: Final = "gateway.networking.k8s.io"

@@ -13,11 +13,11 @@ from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.why import certificates, connections, requests, services
 from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
 from control.insight.why.view import View
-from steersman._shared import nodebalancer
-from steersman._shared.inspections import Url
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.meta import PartialObject
+from steersman_common import nodebalancer
+from steersman_common.inspections import Url
 
 Document = dict[str, Any]
 UNREACHABLE: Final = "is unreachable"

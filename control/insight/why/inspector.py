@@ -19,11 +19,11 @@ from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
-from steersman._shared import inspections
-from steersman._shared.inspections import Outcome, Question, Resolution, Response, Routing, Sockets, Url
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.proxy import Route
+from steersman_common import inspections
+from steersman_common.inspections import Outcome, Question, Resolution, Response, Routing, Sockets, Url
 
 MAX_PROXIES: Final = 10  # whose configuration is compared
 

@@ -7,8 +7,8 @@ from typing import Final
 
 from control.insight.why.explanation import Explanation, Grade
 from control.insight.why.view import View
-from steersman._doctor.health import judge_host_events
 from steersman.types import Node
+from steersman_common.checks.health import judge_host_events
 
 CHECKS: Final = ("kernel", "cgroups")  # of `node/checks`
 

@@ -10,10 +10,10 @@ from typing import Final, NamedTuple
 from control.insight.why.explanation import Explanation, Grade, label, listed, several
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
-from steersman._shared.inspections import Outcome, Sockets
 from steersman.answers import Finding
 from steersman.types import Pod, Service
 from steersman.types.core import Container, ContainerPort, ServicePort
+from steersman_common.inspections import Outcome, Sockets
 
 MAX_PODS: Final = 10  # checked per Service or workload
 MAX_PORTS: Final = 8  # checked per Service or pod

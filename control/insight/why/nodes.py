@@ -8,12 +8,12 @@ from control.insight.why import kernel, podnetwork
 from control.insight.why.explanation import Explanation, Grade, label, listed, several, warnings
 from control.insight.why.view import View
 from control.insight.why.workloads import change_of
-from steersman._shared.localvolumes import node_of
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import Node, Pod
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume
+from steersman_common.localvolumes import node_of
 
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 

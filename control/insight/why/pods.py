@@ -12,10 +12,10 @@ from control.insight.why.explanation import Explanation, Grade, by_severity, fin
 from control.insight.why.missing import created_since, how_to_fix, missing, origin_in
 from control.insight.why.view import View
 from steersman import quantity
-from steersman._shared.annotations import JOB_FAILED
 from steersman.answers import Finding
-from steersman.references import claim_names
 from steersman.types import KubeObject, Node, Pod
+from steersman_common.annotations import JOB_FAILED
+from steersman_common.references import claim_names
 
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal

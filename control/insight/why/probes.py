@@ -11,9 +11,9 @@ from control.insight.why import listeners
 from control.insight.why.explanation import listed
 from control.insight.why.missing import how_to_fix
 from control.insight.why.view import View
-from steersman._shared.inspections import Sockets
 from steersman.types import Event, Pod
 from steersman.types.core import Container, Probe
+from steersman_common.inspections import Sockets
 
 _PERMANENT_FAILURE: Final = re.compile(r"statuscode: 4|not found|no such file")  # failures that waiting does not fix
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from steersman.images._errors import Cause, cause_in
-from steersman.images.reference import ImageNameError, parse
+from steersman_common.images.errors import Cause, cause_in
+from steersman_common.images.reference import ImageNameError, parse
 
 OLD_UNREACHABLE: Final = "Cannot connect to host"  # what agents of earlier versions report
 _PLATFORM: Final = re.compile(rf"{Cause.PLATFORM.value} (\S+) in manifest: (.*)")

@@ -11,10 +11,10 @@ from control.insight.why import certificates
 from control.insight.why.explanation import Explanation, Grade, listed
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
-from steersman._shared.inspections import Response, Routing, Url
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.proxy import Route
+from steersman_common.inspections import Response, Routing, Url
 
 UNREACHABLE: Final = "is unreachable"
 MAX_REQUESTS: Final = 3  # for one URL, each through another node

@@ -6,9 +6,9 @@ from control.insight.why import pods
 from control.insight.why.explanation import Explanation, Grade, listed
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
-from steersman._shared.inspections import Lookup, Resolution
 from steersman.answers import Finding
 from steersman.types import Pod, Service
+from steersman_common.inspections import Lookup, Resolution
 
 STEP = "name resolution"
 

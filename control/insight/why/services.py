@@ -11,12 +11,12 @@ from msgspec.structs import replace
 from control.insight.why import connections, listeners, podnetwork, pods, spelling
 from control.insight.why.explanation import Explanation, Grade, label, listed, several, warnings
 from control.insight.why.view import View
-from steersman._shared import nodebalancer
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector, from_labels
 from steersman.types import EndpointSlice, Pod, Service
 from steersman.types.core import ServicePort
 from steersman.types.meta import LabelSelector
+from steersman_common import nodebalancer
 
 UNREACHABLE: Final = "is unreachable"
 WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")

@@ -13,9 +13,9 @@ from control.insight.why.story import finding, is_person, writer
 from control.insight.why.view import View
 from control.registry import Resource
 from steersman.answers import Finding
-from steersman.references import claim_names, config_map_names, secret_names
 from steersman.selectors import from_labels
 from steersman.types import Pod
+from steersman_common.references import claim_names, config_map_names, secret_names
 
 Document = dict[str, Any]
 ObjectKey = tuple[Resource, str, str]  # kind, namespace, name

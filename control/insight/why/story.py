@@ -14,10 +14,10 @@ import msgspec
 from control.insight.why.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
-from steersman._shared.backups import SCHEDULE_USER
 from steersman.answers import Finding
-from steersman.changes import ABSENT, Change, changes
 from steersman.clock import rfc3339
+from steersman_common.backups import SCHEDULE_USER
+from steersman_common.changes import ABSENT, Change, changes
 
 MAX_CHAIN_LENGTH: Final = 24  # a longer chain is probably a feedback loop
 FIELDS_PER_WRITE: Final = 2  # shown for each write

@@ -15,11 +15,11 @@ from control.insight.why import certificates, connections, gateways, ingresses, 
 from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, warnings
 from control.insight.why.requests import UNREACHABLE, Request
 from control.insight.why.view import View
-from steersman._shared.inspections import DEFAULT_PORTS, Url
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.meta import PartialObject
 from steersman.types.proxy import Route
+from steersman_common.inspections import DEFAULT_PORTS, Url
 
 Document = dict[str, Any]
 INGRESS: Final = "networking.k8s.io/v1/Ingress"

@@ -19,12 +19,12 @@ from control.insight.why.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource
 from control.store.history import PastWrite
 from control.store.interface import KeyValue
-from steersman._shared.durations import human_duration
 from steersman.answers import LogReference
 from steersman.clock import parse_time
 from steersman.errors import ApiError
 from steersman.selectors import Selector
 from steersman.types import Event, KubeObject
+from steersman_common.durations import human_duration
 
 K = TypeVar("K", bound=KubeObject)
 R = TypeVar("R")

@@ -1,4 +1,4 @@
-"""Runs `job.py` as a child process, so that a backup uses neither the member's memory nor its event loop.
+"""Runs `steersman_cli.backup.scheduled` as a child process, so that a backup uses neither the member's memory nor its event loop.
 
 The child reads one `Request` from its standard input, and writes a line for each `Report`. It stops when its input
 closes, so it also stops when the member is killed.
@@ -7,42 +7,26 @@ closes, so it also stops when the member is killed.
 from __future__ import annotations
 
 import asyncio
+import datetime as dt
 import os
 import signal
 import tempfile
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, Literal
+from typing import Final
 
 import msgspec
 
 import steersman_servers
+from control.ca.files import PkiFolder
 from control.config import MemberConfig
+from control.identity import MASTERS
+from steersman.clock import SystemClock
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.backupjob import STOP_S, Action, Report, Request
+from steersman_common.backups import SCHEDULE_USER
 
-Action = Literal["init", "check", "backup"]
-
-STOP_S: Final = 45.0  # for post hooks, and for restic to remove its lock
 LINE_LIMIT: Final = 1 << 20
-
-
-class Request(msgspec.Struct, frozen=True):
-    """The child's input. `job` is a serialized BackupJob, and `directory` is for its temporary files."""
-
-    action: Action
-    job: bytes
-    directory: str
-    pki_dir: str
-    data_dir: str
-    grpc_addresses: tuple[str, ...]  # this member first; post hooks need the others if it is killed
-    rest_address: str
-
-
-class Report(msgspec.Struct, frozen=True):
-    """The child's current step or, at the end, a serialized BackupJobResult."""
-
-    step: str = ""
-    result: bytes | None = None
 
 
 class JobRunner:
@@ -61,6 +45,9 @@ class JobRunner:
         if action == "backup" and self._stopping:
             await asyncio.wait(self._stopping)
         try:
+            # Not the member's own certificate: its requests are not audited, and its streams are not forwarded.
+            pki, lifetime = PkiFolder(config.pki_dir), dt.timedelta(seconds=timeout_s + STOP_S)
+            credentials = pki.authority(SystemClock()).issue_user(SCHEDULE_USER, [MASTERS], lifetime)
             directory = tempfile.TemporaryDirectory(prefix="steersman-backup-", ignore_cleanup_errors=True)
             child = await asyncio.create_subprocess_exec(
                 *steersman_servers.command("backup-job"),
@@ -69,7 +56,7 @@ class JobRunner:
                 limit=LINE_LIMIT,
                 start_new_session=True,
             )
-        except OSError as error:
+        except (OSError, ValueError) as error:
             return pb.BackupJobResult(error=f"cannot start the backup process: {error}")
         assert child.stdin is not None
         assert child.stdout is not None
@@ -81,6 +68,9 @@ class JobRunner:
             str(config.data_dir),
             tuple(dict.fromkeys((config.advertised_grpc, *self._grpc_addresses()))),
             config.advertised_rest,
+            str(pki.ca_certificate),
+            credentials.certificate,
+            credentials.key,
         )
         try:
             child.stdin.write(msgspec.json.encode(request) + b"\n")

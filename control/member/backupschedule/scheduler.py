@@ -28,11 +28,11 @@ from control.raft.interface import RaftStatus
 from control.store import rebase
 from control.store.encryption import CLUSTER_SECRETS, DecryptionError
 from control.store.interface import Cause, Conflicted, Delete, Put, Txn
-from steersman._shared.backups import SCHEDULE_USER, schedule_failure
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1.cluster_pb2_grpc import ClusterStub
+from steersman_common.backups import SCHEDULE_USER, schedule_failure
 
 log = logging.getLogger("control.backups")
 

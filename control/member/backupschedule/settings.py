@@ -14,26 +14,13 @@ from typing import Final
 
 from control import cron
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.backupjob import WRITABLE_DIRECTORY, sftp_server
 
-_ACCOUNT: Final = r"(?P<user>\w[\w.-]*)@(?P<host>\w[\w.-]*)"
-SFTP_FORMS: Final = (rf"sftp://{_ACCOUNT}(:(?P<port>\d+))?/.+", rf"sftp:{_ACCOUNT}:.+")
 S3_FORM: Final = r"s3:(https?://)?[\w.:\[\]-]+/[^/@][^@]*"
 TEMPORARY: Final = ("/tmp", "/var/tmp", "/dev", "/run")  # noqa: S108 - they are refused, not used
 MIN_INTERVAL_S: Final = 60
 MAX_TIMEOUT_S: Final = 7 * 86400
 MAX_BYTES: Final = 256 << 10
-WRITABLE_DIRECTORY: Final = (
-    "On each control host, create a directory for the user steersman, add it to ReadWritePaths= with `systemctl edit "
-    "steersman-control`, and restart the member. In a lab, use /var/backups/steersman-lab/NAME"
-)
-
-
-def sftp_server(repository: str) -> tuple[str, str] | None:
-    """USER@HOST and the port, if this is a valid SFTP repository."""
-    for form in SFTP_FORMS:
-        if match := re.fullmatch(form, repository, re.ASCII):
-            return f"{match['user']}@{match['host']}", match.groupdict().get("port") or "22"
-    return None
 
 
 def validate(request: pb.SetBackupScheduleRequest, now: dt.datetime) -> None:

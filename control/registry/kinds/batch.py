@@ -24,9 +24,9 @@ from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Document, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, age, created
-from steersman._shared.durations import human_duration
 from steersman.clock import parse_time
 from steersman.errors import bad_request
+from steersman_common.durations import human_duration
 
 PREFIX: Final = "batch.kubernetes.io/"
 FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status

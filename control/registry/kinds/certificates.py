@@ -19,7 +19,7 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Document, Resource, SubresourceUpdate
 from control.registry.tables import NONE, UNKNOWN, created
-from steersman._shared.durations import human_duration
+from steersman_common.durations import human_duration
 
 GROUP: Final = "certificates.k8s.io"
 LEGACY_UNKNOWN: Final = "kubernetes.io/legacy-unknown"

@@ -1,4 +1,4 @@
-"""The group storage.steersman.io/v1: TrashedVolume (see `steersman._shared.trash`).
+"""The group storage.steersman.io/v1: TrashedVolume (see `steersman_common.trash`).
 
 The kind is built in, because deleting a CustomResourceDefinition would erase the whole trash.
 """
@@ -17,7 +17,7 @@ from control.registry.fielderrors import ErrorList
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Document
 from control.registry.tables import created
-from steersman._shared.trash import GROUP, TrashedVolume
+from steersman_common.trash import GROUP, TrashedVolume
 
 _SPEC: Final = {
     "type": "object",

@@ -25,8 +25,8 @@ from control.registry.managedfields import fieldset, walks
 from control.registry.managedfields.entries import APPLY, BEFORE_FIRST_APPLY, UPDATE, Entry, FieldManager, identity
 from control.registry.managedfields.fieldset import Fields
 from control.registry.managedfields.schemas import KeyMissingError, Shape
-from steersman.changes import LAST_APPLIED
 from steersman.errors import ApiError, Cause
+from steersman_common.changes import LAST_APPLIED
 
 Document = dict[str, Any]
 KUBECTL: Final = "kubectl"  # this manager does not conflict with its own earlier client-side applies

@@ -15,7 +15,7 @@ from control.scheduler.filters.pod_topology_spread import included, with_labels
 from control.scheduler.nodes import Mask, NodeTable, Scores
 from control.scheduler.plugin import MAX_NODE_SCORE, Score, normalize_reversed
 from control.scheduler.pod import PodInfo
-from steersman._shared.labels import ZONE_LABEL
+from steersman_common.labels import ZONE_LABEL
 
 
 def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:

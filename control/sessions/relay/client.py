@@ -17,9 +17,9 @@ from control.sessions.relay import proxies
 from control.sessions.relay.batches import Batches
 from control.sessions.sessions import Sessions
 from control.sessions.streams import POLL_INTERVAL_S
-from steersman._shared.cancellation import is_cancelled
 from steersman.errors import ApiError, bad_request, unavailable
 from steersman.v1 import node_pb2
+from steersman_common.cancellation import is_cancelled
 
 # For one message of an agent. A larger one could exceed the leader's limit for a batch, and break all other sessions.
 MAX_MESSAGE_BYTES: Final = 8 << 20

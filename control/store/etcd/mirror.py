@@ -43,8 +43,8 @@ from control.store.interface import Cause, Delete, KeyValue, Put, StoreError
 from control.store.keys import SortedKeys
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Mvcc, Version
-from steersman._shared.cancellation import cancel_and_wait
 from steersman.clock import Clock
+from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger("control.store.etcd")
 

@@ -24,8 +24,8 @@ from node.runtime.containers.tracking import DRAIN_S, Containers, Entry
 from node.runtime.images.pull import Images
 from node.runtime.interface import ConnectionChanged, Exit, Stream
 from node.runtime.stdio.logs import LogWriter
-from steersman._shared.logs import fields
 from steersman.clock import Clock
+from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.containers.adoption")
 

@@ -26,7 +26,7 @@ from node.runtime.client import CALL_S, Containerd, failure, ignoring, wrap
 from node.runtime.containerd import containers_pb2, tasks_pb2
 from node.runtime.interface import ExecProcess, RuntimeFailure, Stream
 from node.runtime.stdio.inputs import Stdin, enlarge_pipe
-from steersman._shared.frames import FRAME_BYTES, let_fill
+from steersman._streamframes import FRAME_BYTES, let_fill
 
 MAX_REMAINING_BYTES = 4 << 20  # read ahead after the process has exited: more than the pipes on the way can hold
 LINGER_S = 1.0  # for output after the process has ended, while its children still hold the stream

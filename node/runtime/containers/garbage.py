@@ -21,7 +21,7 @@ from node.runtime.containers import removal
 from node.runtime.containers.sandboxes import Sandboxes
 from node.runtime.containers.tracking import Containers
 from node.runtime.oci import userns
-from steersman._shared.logs import fields
+from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.containers.garbage")
 

@@ -15,7 +15,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from node.runtime.containerd import containers_pb2
 from node.runtime.interface import Container, ContainerKey, ContainerSpec
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 from steersman.clock import Clock
 
 LABEL = "steersman/"  # of our labels on containers and snapshots

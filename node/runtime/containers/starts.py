@@ -25,8 +25,8 @@ from node.runtime.interface import (
     ContainerSpec,
     RuntimeFailure,
 )
-from steersman._shared.logs import fields
 from steersman.clock import Clock, Entropy
+from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.containers.starts")
 

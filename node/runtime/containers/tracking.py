@@ -33,8 +33,8 @@ from node.runtime.containers.creation import VOLUMES
 from node.runtime.interface import Container, Exit, Exited, NotFound, RuntimeEvent, RuntimeFailure
 from node.runtime.oci.cgroups import Cgroups, container_path
 from node.runtime.stdio.logs import LogWriter
-from steersman._shared.logs import fields
 from steersman.clock import Clock
+from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.containers.tracking")
 

@@ -21,12 +21,12 @@ from node.runtime.background import in_daemon_thread
 from node.runtime.images.reference import Reference
 from node.runtime.images.sources import Source
 from steersman.clock import Clock, Entropy
-from steersman.images._client import Client
-from steersman.images._errors import Cause, RegistryError
-from steersman.images._manifests import Manifest
-from steersman.images._remote import RemoteImage
-from steersman.images._transport import Endpoint
 from steersman.types import EndpointSlice
+from steersman_common.images.client import Client
+from steersman_common.images.errors import Cause, RegistryError
+from steersman_common.images.manifests import Manifest
+from steersman_common.images.remote import RemoteImage
+from steersman_common.images.transport import Endpoint
 
 log = logging.getLogger("node.runtime.images.pull")
 

@@ -23,9 +23,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, TypeAlias
 
-from steersman.images._errors import RegistryError
-from steersman.images._manifests import digest_of, hasher
-from steersman.images._transport import CHUNK_BYTES
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.manifests import digest_of, hasher
+from steersman_common.images.transport import CHUNK_BYTES
 
 log = logging.getLogger("node.runtime.images.pull")
 

@@ -43,15 +43,15 @@ from node.runtime.interface import (
     RegistryAuth,
     RuntimeFailure,
 )
-from steersman._shared.containeroptions import Healthcheck, health_command
-from steersman._shared.logs import fields
 from steersman.clock import Clock, Entropy
-from steersman.images import _namespaces
-from steersman.images._client import Pauses
-from steersman.images._errors import Cause, RegistryError
-from steersman.images._manifests import Manifest
-from steersman.images._platforms import Platform, candidates, select
-from steersman.images._remote import RemoteImage
+from steersman_common.containeroptions import Healthcheck, health_command
+from steersman_common.images import namespaces
+from steersman_common.images.client import Pauses
+from steersman_common.images.errors import Cause, RegistryError
+from steersman_common.images.manifests import Manifest
+from steersman_common.images.platforms import Platform, candidates, select
+from steersman_common.images.remote import RemoteImage
+from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.images.pull")
 
@@ -115,7 +115,7 @@ def _healthcheck(config: Mapping[str, Any]) -> Healthcheck:
 def _parse(name: str) -> Reference:
     """Read a pod's image name. Raises RuntimeFailure."""
     ref = reference.parse(name)
-    if _namespaces.namespace_of(ref):
+    if namespaces.namespace_of(ref):
         message = (
             f'pods cannot use the qualified image name "{name}": to run an image of the pod\'s own namespace, '
             f'omit "{ref.domain}/"'
@@ -351,7 +351,7 @@ class Images:
         usable: set[str] = set()
         for image in (*self._known.values(), *self._replaced):
             domain = image.name.partition("/")[0]
-            is_foreign = domain.endswith(_namespaces.SUFFIX) and domain != _namespaces.prefix(user.namespace)
+            is_foreign = domain.endswith(namespaces.SUFFIX) and domain != namespaces.prefix(user.namespace)
             (private if is_foreign or not access.is_granted(image, user) else usable).update(image.parts)
         return private - usable
 
@@ -379,7 +379,7 @@ class Images:
         log.info("image pulled %s", fields(name=name, digest=image.digest, seconds=f"{took:.3f}"))
         built_for = Platform.of(config)
         if built_for.architecture and built_for not in self._platform.runs():
-            shown = _namespaces.unqualified(ref).familiar
+            shown = namespaces.unqualified(ref).familiar
             return replace(
                 image, warning=f'Image "{shown}" was built for {built_for}, but this node is {self._platform}'
             )

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from node.runtime.interface import INVALID_IMAGE_NAME, RuntimeFailure
-from steersman.images import _namespaces, reference
-from steersman.images.reference import DEFAULT_DOMAIN, Reference
+from steersman_common.images import namespaces, reference
+from steersman_common.images.reference import DEFAULT_DOMAIN, Reference
 
 __all__ = ["DEFAULT_DOMAIN", "Reference", "in_namespace", "parse"]
 
@@ -12,7 +12,7 @@ __all__ = ["DEFAULT_DOMAIN", "Reference", "in_namespace", "parse"]
 def in_namespace(name: Reference, namespace: str) -> Reference | None:
     """The qualified name that a namespace's own image of this name would have; None if it cannot have one."""
     try:
-        return _namespaces.qualified(name, namespace) if namespace else None
+        return namespaces.qualified(name, namespace) if namespace else None
     except reference.ImageNameError:
         return None
 

@@ -12,11 +12,11 @@ from functools import partial
 from node.runtime import metrics
 from node.runtime.background import in_daemon_thread
 from node.runtime.images.imagecache import Download, ImageCache
-from steersman.images._errors import RegistryError
-from steersman.images._hosts import Hosts
-from steersman.images._manifests import Manifest, digest_of, hasher
-from steersman.images._platforms import Platform, select
-from steersman.images._remote import RemoteImage
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.hosts import Hosts
+from steersman_common.images.manifests import Manifest, digest_of, hasher
+from steersman_common.images.platforms import Platform, select
+from steersman_common.images.remote import RemoteImage
 
 
 @dataclass(frozen=True, slots=True)

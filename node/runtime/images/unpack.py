@@ -33,8 +33,8 @@ from node.runtime.client import Containerd, ignoring
 from node.runtime.containerd import content_pb2, diff_pb2, images_pb2, leases_pb2, snapshots_pb2, types_pb2
 from node.runtime.images.sources import Source
 from steersman.clock import Clock, Entropy, rfc3339
-from steersman.images._errors import RegistryError
-from steersman.images._manifests import Manifest
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.manifests import Manifest
 
 LAYERS_AT_ONCE = 3  # fetched, as containerd and Docker do
 LEASE_LIFE = timedelta(hours=24)  # the longest pull, and how long an abandoned one keeps its downloads

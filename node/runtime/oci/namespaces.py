@@ -40,7 +40,7 @@ from node.host.mounts import (
 )
 from node.runtime.interface import CREATE_SANDBOX_ERROR, RuntimeFailure, Sandbox, SandboxSpec
 from node.runtime.oci import userns
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
 
 SIOCSIFFLAGS = 0x8914
 IFF_UP = 1

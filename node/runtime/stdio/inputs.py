@@ -17,7 +17,7 @@ import grpc.aio
 
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import tasks_pb2
-from steersman._shared.frames import FILL_S, FRAME_BYTES
+from steersman._streamframes import FILL_S, FRAME_BYTES
 
 
 def enlarge_pipe(fd: int) -> None:

@@ -42,8 +42,8 @@ from typing import BinaryIO
 
 from node.runtime import metrics
 from node.runtime.interface import Stream
-from steersman._shared.logs import fields
 from steersman.clock import Clock
+from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.stdio.logs")
 

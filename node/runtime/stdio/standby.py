@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import steersman_servers
-from steersman._shared.limits import allow_all_open_files
+from steersman_common.limits import allow_all_open_files
 
 if TYPE_CHECKING:
     from node.runtime.interface import Stream
@@ -90,8 +90,8 @@ def _read(data_dir: Path) -> None:
     cluster and its data is gone.
     """
     from node.runtime.stdio.logs import LogWriter  # noqa: PLC0415 - most who stand by never need it
-    from steersman._shared import logs  # noqa: PLC0415
     from steersman.clock import SystemClock  # noqa: PLC0415
+    from steersman_common import logs  # noqa: PLC0415
 
     logs.setup()
     allow_all_open_files()

@@ -18,8 +18,8 @@ from typing import Literal
 import msgspec
 from msgspec import Struct, field
 
-from steersman._shared.csivolumes import name_on_node
-from steersman._shared.files import write_atomically
+from steersman._files import write_atomically
+from steersman_common.csivolumes import name_on_node
 
 log = logging.getLogger(__name__)
 

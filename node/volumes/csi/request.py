@@ -17,8 +17,8 @@ from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi.driver import Capability, Driver
 from node.volumes.interface import group_of
 from node.volumes.plugin import VolumeUse
-from steersman._shared.csivolumes import attachment_name
 from steersman.types.storage import CSIDriver
+from steersman_common.csivolumes import attachment_name
 
 PLUGIN: Final = "kubernetes.io/csi"
 TOKENS: Final = "csi.storage.k8s.io/serviceAccount.tokens"

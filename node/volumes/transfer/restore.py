@@ -19,8 +19,8 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, inventory, provisioned, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.transfer.archives import BLOCK_FILE
-from steersman._shared.files import sync_directory
-from steersman._shared.localvolumes import DIRECTORY, IMAGE, SIZE
+from steersman._files import sync_directory
+from steersman_common.localvolumes import DIRECTORY, IMAGE, SIZE
 
 
 class DataExistsError(ConfigError):

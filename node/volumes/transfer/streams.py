@@ -26,10 +26,10 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import inventory, provisioned
 from node.volumes.transfer import archives, export
 from node.volumes.transfer.restore import DataExistsError, Restore
-from steersman._shared.localvolumes import is_local
-from steersman.references import claim_names
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_common.localvolumes import is_local
+from steersman_common.references import claim_names
 
 T = TypeVar("T")
 Frame = pb.StreamFrame

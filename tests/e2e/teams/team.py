@@ -9,8 +9,9 @@ from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from steersman import _https, config
+from steersman import config
 from steersman.clock import SystemEntropy
+from steersman_cli import https
 from tests.e2e.raised import Document, Lab, eventually
 from tests.patience import PATIENCE_S
 
@@ -29,7 +30,7 @@ class Team:
         lab.steer("user", "add", self.namespace, "-n", self.namespace, "--role", "edit", "--file", str(self.kubeconfig))
         self._lab = Lab(lab.topology, self.kubeconfig)
         self._cluster = config.load(self.kubeconfig)
-        self._tls: ssl.SSLContext = _https.tls_context(self._cluster)
+        self._tls: ssl.SSLContext = https.tls_context(self._cluster)
         eventually(lambda: self.request(f"/api/v1/namespaces/{self.namespace}/pods")[0] == 200, "the role takes effect")
 
     def run(self, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:

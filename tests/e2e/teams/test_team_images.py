@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from steersman.images._namespaces import qualified
-from steersman.images.reference import parse
 from steersman.types import Pod
+from steersman_common.images.namespaces import qualified
+from steersman_common.images.reference import parse
 from tests.e2e.raised import BUSYBOX, Lab, pod
 from tests.e2e.teams.team import Team
 

@@ -31,13 +31,13 @@ from node.config import AgentConfig
 from node.controlplane.credentials import IdentityFile
 from node.controlplane.enrolment import Enrolment
 from node.host import mounts
-from node.runtime.fake import FakeRuntime
 from node.runtime.interface import Container
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.types import Pod
+from tests.fake_runtime import FakeRuntime
 from tests.patience import PATIENCE_S
 from tests.ports import free_run
 

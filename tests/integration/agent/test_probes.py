@@ -19,9 +19,9 @@ from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.usage import Reader, Size
 from node.pods.probes import Target, check, notify
-from node.runtime.fake import FakeRuntime
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
+from tests.fake_runtime import FakeRuntime
 
 
 def probe(**action: Any) -> Probe:

@@ -10,9 +10,9 @@ import pytest
 
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
-from steersman.images._namespaces import qualified
-from steersman.images.cluster_registry import ClusterRegistry
-from steersman.images.reference import parse
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images.namespaces import qualified
+from steersman_common.images.reference import parse
 from tests.integration.registries import index_of, noisy_image
 from tests.patience import wait_until
 

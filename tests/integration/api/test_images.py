@@ -13,12 +13,12 @@ import pytest
 from lab import images as made
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman.images import _bases, _copying, transfer
-from steersman.images._manifests import STAND_IN
-from steersman.images._platforms import Platform
-from steersman.images.archives import opened
-from steersman.images.cluster_registry import ClusterRegistry
-from steersman.images.reference import parse
+from steersman_cli.images import bases, copying, transfer
+from steersman_cli.images.archives import opened
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images.manifests import STAND_IN
+from steersman_common.images.platforms import Platform
+from steersman_common.images.reference import parse
 from tests.integration.registries import MockRegistry, docker_registry, index_of, noisy_image
 from tests.patience import wait_until
 
@@ -168,7 +168,7 @@ def platforms_of(images, name):
 def test_one_platform_of_an_index_keeps_the_digest_when_it_is_pulled_saved_loaded_and_tagged(three, public):
     again, tagged, archive = parse("again:1"), parse("tagged:1"), io.BytesIO()
     with registry(three) as images:
-        _copying.pull(public.image, images, [ARM64], print)
+        copying.pull(public.image, images, [ARM64], print)
         transfer.save(images, [public.image], archive, print)
         images.remove(public.image)
         with opened(io.BytesIO(archive.getvalue())) as saved:
@@ -183,7 +183,7 @@ def test_one_platform_of_an_index_keeps_the_digest_when_it_is_pulled_saved_loade
 
 def test_removing_an_image_with_absent_platforms_frees_its_layers(control, public):
     with registry(control) as images:
-        _copying.pull(public.image, images, [ARM64], print)
+        copying.pull(public.image, images, [ARM64], print)
         images.remove(public.image)
         assert not images.has_blob(public.image, public.platforms[1].layers[0].digest)
         with pytest.raises(ApiError, match="was not found on any member"):
@@ -193,27 +193,27 @@ def test_removing_an_image_with_absent_platforms_frees_its_layers(control, publi
 def test_an_image_that_is_pulled_by_digest_gets_a_tag_that_keeps_it(control, public):
     name = parse(f"{public.image.repository}@{public.index.digest}")
     with registry(control) as images:
-        _copying.pull(name, images, [], print)
+        copying.pull(name, images, [], print)
         tagged = parse(f"{name.repository}:{name.digest.replace(':', '-')}")
         assert platforms_of(images, tagged) == ("linux/amd64", "linux/arm64")
 
 
 def test_a_failed_pull_says_what_to_do(control, public, monkeypatch):
     with registry(control) as images:
-        with pytest.raises(_copying.CopyError, match=r"it has linux/amd64, linux/arm64\n.*--platform"):
-            _copying.pull(public.image, images, [Platform.parse("linux/s390x")], print)
+        with pytest.raises(copying.CopyError, match=r"it has linux/amd64, linux/arm64\n.*--platform"):
+            copying.pull(public.image, images, [Platform.parse("linux/s390x")], print)
         monkeypatch.setenv("DOCKER_CONFIG", "/nonexistent")
-        with pytest.raises(_copying.CopyError, match=f"docker login {public.address}"):
-            _copying.pull(public.image, images, [AMD64], print)
+        with pytest.raises(copying.CopyError, match=f"docker login {public.address}"):
+            copying.pull(public.image, images, [AMD64], print)
 
 
 def test_a_real_registry_accepts_the_push_of_an_image_with_absent_platforms(control, public, tmp_path):
     with registry(control) as images, docker_registry(tmp_path) as url:
-        _copying.pull(public.image, images, [ARM64], print)
+        copying.pull(public.image, images, [ARM64], print)
         there = parse(f"{url.removeprefix('http://')}/pushed:2")
-        _copying.push(public.image, there, images, print)
+        copying.push(public.image, there, images, print)
         images.remove(public.image)
-        _copying.pull(there, images, [], print)
+        copying.pull(there, images, [], print)
         assert platforms_of(images, there) == ("linux/arm64",)
         assert images.has_blob(there, public.platforms[1].layers[0].digest)
 
@@ -228,10 +228,10 @@ def test_a_build_uses_a_stand_in_only_offline_or_if_the_registry_is_out_of_reach
                 images.put_blob(name, blob.digest, len(blob.data), [blob.data])
             images.put_manifest(name, OCI, stand_in.manifest.data)
         monkeypatch.setenv("STEERSMAN_OFFLINE", "1")
-        assert _bases.stand_ins(images, [WEB, public.image]) == [(public.image, True, "")]
+        assert bases.stand_ins(images, [WEB, public.image]) == [(public.image, True, "")]
         assert public.requests == []
         monkeypatch.delenv("STEERSMAN_OFFLINE")
-        assert _bases.stand_ins(images, [public.image, unreachable]) == [
+        assert bases.stand_ins(images, [public.image, unreachable]) == [
             (public.image, False, ""),
             (unreachable, True, "cannot reach 127.0.0.1:1: Connection refused"),
         ]

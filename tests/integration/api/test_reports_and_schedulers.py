@@ -5,7 +5,7 @@ from pathlib import Path
 
 from control.simulation.replay import Replay
 from steersman import AsyncClient
-from steersman.cli.insight.policy import policy_functions
+from steersman._policyfile import policy_functions
 from steersman.v1 import simulation_pb2 as pb
 from tests.integration.api.conftest import ControlPlane
 

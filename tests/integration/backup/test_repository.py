@@ -17,11 +17,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from control.member.backupschedule import job
-from steersman._backup import catalog, restore
-from steersman._backup import restic as restic_module
-from steersman._backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from steersman.clock import SystemClock, rfc3339
+from steersman_cli.backup import catalog, restore
+from steersman_cli.backup import restic as restic_module
+from steersman_cli.backup import scheduled as job
+from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
 from tests.interruptions import Scenario, interrupt_each_step, run
 from tests.patience import wait_until
 from tests.restic import create_repository

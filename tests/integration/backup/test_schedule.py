@@ -13,15 +13,15 @@ import pytest
 from control.member.backupschedule import settings
 from control.member.member import Member
 from control.store import recovery
-from steersman._backup import catalog
-from steersman._backup.restic import Restic
-from steersman._doctor.cluster import _backup_schedule as doctor
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.backup import catalog
+from steersman_cli.backup.restic import Restic
+from steersman_cli.doctor.cluster import _backup_schedule as doctor
 from tests.integration.served import CLOCK, Cluster
 from tests.patience import PATIENCE_S
 from tests.restic import create_repository

@@ -9,8 +9,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from steersman.otlp import export
 from steersman.traces import Span, Trace
+from steersman_cli.otlp import export
 
 START, END = "2026-01-01T12:00:00.000000Z", "2026-01-01T12:00:02.500000Z"
 

@@ -25,10 +25,10 @@ from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
 from node.volumes.interface import VolumeError, VolumeWaits
 from node.volumes.volumes import Volumes
-from steersman._shared.csivolumes import attachment_name
 from steersman.types import Pod
 from steersman.types.core import Container, Secret, VolumeMount
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
+from steersman_common.csivolumes import attachment_name
 from tests.csi_driver import EVERYTHING, Driver, Trouble
 from tests.patience import PATIENCE_S, until
 

@@ -14,10 +14,10 @@ import pytest
 
 from control.ca import files
 from steersman import config as configuration
-from steersman._doctor import cluster, endpoints, proxies
 from steersman.client import AsyncClient
 from steersman.clock import ManualClock, SystemClock
 from steersman.transport import GrpcTransport
+from steersman_cli.doctor import cluster, endpoints, proxies
 from tests.integration.served import Cluster
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
@@ -26,9 +26,9 @@ CLOCK = SystemClock()
 CLIENT_ONLY = f"""
 import sys
 sys.modules.update(dict.fromkeys(["cryptography", "aiohttp", "steersman_servers", "lab", "node", "net", "control"]))
-from steersman._doctor import cluster, endpoints
-from steersman.cli import main
-from steersman.cli.admin import doctor
+from steersman_cli.doctor import cluster, endpoints
+from steersman_cli import main
+from steersman_cli.commands.admin import doctor
 doctor.entry_points = lambda **_: ()
 cluster.STATUS_TIMEOUT_S = endpoints.TIMEOUT_S = {PATIENCE_S}
 main.main()
@@ -202,7 +202,7 @@ async def test_a_captured_address_is_reported_without_the_proxys_password(config
 
 
 async def test_a_proxy_that_captures_only_kubectl(config, monkeypatch):
-    monkeypatch.setattr("steersman.images._proxies.is_loopback", lambda _: False)
+    monkeypatch.setattr("steersman_common.images.proxies.is_loopback", lambda _: False)
     environment = {"HTTPS_PROXY": "http://127.0.0.1:1", "no_proxy": "a.test"}
 
     async def fixes():

@@ -20,9 +20,9 @@ from aiohttp import web
 
 from node.envoy.secrets import Pair, self_signed
 from node.inspection import proxy
-from steersman._shared.inspections import FindRoute, Url
 from steersman.types import ConfigMap
 from steersman.types.proxy import LISTENER_HEADER
+from steersman_common.inspections import FindRoute, Url
 from tests.integration.envoy.conftest import Node
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports

@@ -34,10 +34,11 @@ from typing import Any
 
 import aiohttp
 
-from steersman import AsyncClient, snapshots
+from steersman import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common import snapshots
 from tests.integration.faults.clients import KEYS, BrokenPromiseError, Change, Watcher, Writer
 from tests.integration.faults.hosts import CLIENT, Host, Site
 from tests.patience import PATIENCE_S

@@ -3,14 +3,14 @@ import socket
 
 import pytest
 
-from steersman.images import _client
+from steersman_common.images import client
 from tests.integration.registries import Certificates, MockRegistry
 
 
 @pytest.fixture(autouse=True)
 def _no_outside(monkeypatch):
     """Short waits, no inherited proxy, and a resolver that knows only `registry.test`."""
-    monkeypatch.setattr(_client, "BACKOFF_S", (0.001,) * len(_client.BACKOFF_S))
+    monkeypatch.setattr(client, "BACKOFF_S", (0.001,) * len(client.BACKOFF_S))
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     resolve = socket.getaddrinfo

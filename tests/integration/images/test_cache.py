@@ -12,7 +12,7 @@ import pytest
 
 from node.runtime.images import imagecache
 from node.runtime.images.imagecache import ImageCache
-from steersman.images._errors import RegistryError
+from steersman_common.images.errors import RegistryError
 from tests.patience import wait_until
 
 SIZE = 1000

@@ -9,13 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from steersman.clock import ManualClock
-from steersman.images._client import Client
-from steersman.images._errors import Cause, RegistryError, cause_in
-from steersman.images._hosts import Hosts
-from steersman.images._logins import Credentials
-from steersman.images._remote import RemoteImage
-from steersman.images._transport import Endpoint
-from steersman.images.reference import parse
+from steersman_common.images.client import Client
+from steersman_common.images.errors import Cause, RegistryError, cause_in
+from steersman_common.images.hosts import Hosts
+from steersman_common.images.logins import Credentials
+from steersman_common.images.reference import parse
+from steersman_common.images.remote import RemoteImage
+from steersman_common.images.transport import Endpoint
 from tests.integration.registries import IDENTITY_TOKEN, Request, noisy_image
 from tests.patience import PATIENCE_S, wait_until
 

@@ -7,13 +7,13 @@ import threading
 import pytest
 
 from control.insight.why.pulls import pull_advice
-from steersman.images import _dialing
-from steersman.images._client import Client
-from steersman.images._errors import Cause, RegistryError
-from steersman.images._hosts import Hosts
-from steersman.images._remote import RemoteImage
-from steersman.images._transport import Endpoint, Timeouts
-from steersman.images.reference import parse
+from steersman_common.images import dialing
+from steersman_common.images.client import Client
+from steersman_common.images.errors import Cause, RegistryError
+from steersman_common.images.hosts import Hosts
+from steersman_common.images.reference import parse
+from steersman_common.images.remote import RemoteImage
+from steersman_common.images.transport import Endpoint, Timeouts
 from tests.integration.registries import MockProxy, MockRegistry, noisy_image
 
 IMAGE = noisy_image("connections")
@@ -61,7 +61,7 @@ def test_ssl_cert_file_is_trusted(secure, certificates, monkeypatch):
 
 def test_the_systems_bundle_is_trusted_whatever_python_was_built_with(secure, certificates, monkeypatch):
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
-    monkeypatch.setattr(_dialing, "SYSTEM_BUNDLES", ("/absent", str(certificates.ca)))
+    monkeypatch.setattr(dialing, "SYSTEM_BUNDLES", ("/absent", str(certificates.ca)))
     assert pull(named(secure))
 
 
@@ -115,7 +115,7 @@ def test_an_address_that_drops_packets_does_not_hide_the_next(mock, monkeypatch)
             (socket.AF_INET, socket.SOCK_STREAM, 0, "", at) for at in (full.getsockname(), mock.server_address)
         ]
         monkeypatch.setattr(socket, "getaddrinfo", lambda *_arguments, **_options: addresses)
-        with _dialing.dial("registry.test", 443, 3600) as connection:
+        with dialing.dial("registry.test", 443, 3600) as connection:
             assert connection.getpeername() == mock.server_address
 
 

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from steersman import debian
+from steersman_cli.machine import debian
 
 DNF4 = """\
 Dependencies resolved.

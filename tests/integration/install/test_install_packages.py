@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from installer import hostfacts
-from steersman import debian
+from steersman_cli.machine import debian
 
 APT_CONFIG = """
 Dir "{root}";

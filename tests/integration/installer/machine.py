@@ -29,17 +29,24 @@ import msgspec
 from control.ca import files
 from control.ca.certificates import ca_hash
 from control.member.joining import has_log
-from installer import cli, packing, setup, uninstall, units, upgrade  # noqa: F401 - imported once, before the forks
+from installer import (
+    packing,
+    setup,
+    uninstall,  # noqa: F401 - imported once, before the forks
+    units,
+    upgrade,  # noqa: F401 - imported once, before the forks
+)
+from installer.commands import cluster as cli
 from installer.host import Host, InstallError, Layout
 from installer.settings import Settings
 from installer.units import AGENT, MEMBER
 from node.controlplane.credentials import Identity, IdentityFile
-from steersman._shared.jointokens import JoinToken
 from steersman.clock import SystemClock, rfc3339
 from steersman.errors import ApiError, not_found, unavailable
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import node_pb2
+from steersman_cli.machine.jointokens import JoinToken
 from tests.interruptions import Result, run
 from tests.interruptions.steps import INJECTED, Injector
 

@@ -25,15 +25,17 @@ from control.store import recovery
 from control.store.interface import Cause, Put, Txn
 from control.store.mvcc import Mvcc
 from control.store.rebase import REVISION_GAP
-from installer import cli, quorum, recovery_cli, restore, units
+from installer import quorum, restore, units
+from installer.commands import cluster as cli
+from installer.commands import recovery as recovery_cli
 from installer.host import InstallError
 from installer.peers import Peer
 from installer.units import MEMBER
-from steersman import snapshots
-from steersman._backup import catalog
-from steersman._backup.restic import Restic
-from steersman._backup.restore import Outcome
 from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.backup import catalog
+from steersman_cli.backup.restic import Restic
+from steersman_cli.backup.restore import Outcome
+from steersman_common import snapshots
 from tests.integration.installer.machine import ADDRESS, NAME, OTHERS, Cluster, Machine, Model
 from tests.interruptions import Result, Scenario, interrupt_each_step
 from tests.interruptions.steps import INJECTED, Injector

@@ -18,10 +18,10 @@ from net.ipam import Ipam
 from net.kernel.netns import enter
 from net.network import PodNetwork
 from net.view import HostNetwork, NetworkView
-from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import EndpointSlice, Node, Service
 from steersman.types.core import ContainerPort
+from steersman_common.annotations import ANNOUNCED_BY
 from tests.patience import PATIENCE_S
 
 NETNS = Path("/run/netns")

@@ -17,8 +17,8 @@ import pytest
 from net.encryption import keeper
 from net.encryption.keys import PrivateKeys
 from net.view import Protection
-from steersman._shared import podencryption
 from steersman.types import Node
+from steersman_common import podencryption
 from tests.integration.net.packets import Capture, answering, datagram_socket, tcp
 from tests.patience import PATIENCE_S
 

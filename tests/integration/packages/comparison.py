@@ -24,8 +24,8 @@ from typing import Any
 import yaml
 from click.testing import CliRunner
 
-from steersman.cli.main import steer
 from steersman.sync import Client
+from steersman_cli.main import steer
 
 HERE = Path(__file__).parent  # the commands run here, so that recorded arguments have relative paths
 SAMPLE = "charts/sample"

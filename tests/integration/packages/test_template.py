@@ -11,8 +11,8 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from click.testing import CliRunner
 
-from steersman.cli.main import steer
-from steersman.packages import _library
+from steersman_cli.main import steer
+from steersman_cli.packages import _library
 from tests.integration.packages.comparison import HERE, RECORDED, SAMPLE, steer_template
 
 TEMPLATES = json.loads(RECORDED.read_text())["templates"]

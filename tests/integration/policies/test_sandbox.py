@@ -19,7 +19,7 @@ USER = 60998
 LAUNCHER = f"""
 import os, sys
 from steersman import policyworker
-from steersman._shared import seccomp
+from steersman_common import seccomp
 os.setgroups([]); os.setgid({USER}); os.setuid({USER})
 rules = [seccomp.Rule(call, seccomp.fail_with(int(sys.argv[1]))) for call in sys.argv[2:]]
 seccomp.install(seccomp.compile_filter(seccomp.ALLOW, rules))

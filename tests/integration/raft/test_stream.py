@@ -12,7 +12,7 @@ import pytest
 from control.raft import stream
 from control.raft import transport_pb2 as pb
 from control.raft.channels import server_credentials
-from steersman._shared.eventloop import EventLoop
+from steersman_common.eventloop import EventLoop
 from tests.integration.raft.conftest import Authority, Lab
 from tests.integration.raft.test_cluster import start_all, write
 from tests.patience import PATIENCE_S

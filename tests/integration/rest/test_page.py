@@ -22,11 +22,11 @@ import yaml
 from playwright.async_api import Page, async_playwright
 
 from steersman import config as configuration
-from steersman.cli.common.session import Session
-from steersman.cli.insight.dashboardcalls import DashboardCalls
-from steersman.cli.insight.dashboardserver import DashboardServer
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
+from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
+from steersman_cli.commands.insight.dashboardserver import DashboardServer
+from steersman_cli.framework.session import Session
 from tests.browser import LAUNCH, record_faults
 from tests.integration.served import Cluster, Rest
 from tests.patience import PATIENCE_S
@@ -370,7 +370,7 @@ async def test_steer_ui_prints_an_address_until_it_is_interrupted(cluster: Clust
     files = folder / "ca" / "ca.crt", folder / "admin.crt", folder / "admin.key"
     configuration.save(ClusterConfig("tried", ("127.0.0.1:1",), *files, server=rest.base), tmp_path / "config.yaml")
     words = ("--config", str(tmp_path / "config.yaml"), "ui", "--port", "0", "--no-open", "-o", "json")
-    command = await asyncio.create_subprocess_exec(sys.executable, "-m", "steersman.cli", *words, stdout=PIPE)
+    command = await asyncio.create_subprocess_exec(sys.executable, "-m", "steersman_cli", *words, stdout=PIPE)
     assert command.stdout is not None
     address = json.loads(await command.stdout.readline())["url"]
     async with aiohttp.ClientSession() as session, session.get(address) as answer:

@@ -14,9 +14,9 @@ import pytest
 from control.api.reads.history import HistoryReader
 from control.api.simulations import Simulations, UndoForecast
 from steersman import config as configuration
-from steersman.cli.main import main
 from steersman.config import ClusterConfig
 from steersman.v1 import objects_pb2 as pb
+from steersman_cli.main import main
 from tests.interruptions import Scenario, interrupt_each_step, run
 
 

@@ -19,7 +19,7 @@ from node.runtime.interface import ContainerKey, ContainerSpec, Exited, Image, L
 from node.runtime.oci.cgroups import Cgroups
 from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
-from steersman.images._hosts import Hosts
+from steersman_common.images.hosts import Hosts
 from tests.integration.registries import docker_registry
 from tests.patience import PATIENCE_S, wait_until
 

@@ -6,7 +6,7 @@ import hashlib
 import pytest
 
 from node.runtime.interface import NotFound, RuntimeFailure
-from steersman._shared.frames import FRAME_BYTES
+from steersman._streamframes import FRAME_BYTES
 from tests.patience import PATIENCE_S, until
 
 

@@ -11,7 +11,7 @@ from lab import images
 from node.host.mounts import unmount
 from node.runtime.images.imagecache import ImageCache
 from node.runtime.interface import ERR_IMAGE_PULL, INVALID_IMAGE_NAME, RegistryAuth, RuntimeFailure
-from steersman.images import _client
+from steersman_common.images import client
 from tests.integration.registries import MockRegistry, index_of, noisy_image
 
 
@@ -91,7 +91,7 @@ async def test_a_name_that_is_none_is_refused(bench):
 
 @pytest.fixture
 def mock(monkeypatch):
-    monkeypatch.setattr(_client, "BACKOFF_S", (0.001,) * len(_client.BACKOFF_S))
+    monkeypatch.setattr(client, "BACKOFF_S", (0.001,) * len(client.BACKOFF_S))
     with MockRegistry() as registry:
         yield registry
 

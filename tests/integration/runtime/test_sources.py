@@ -6,8 +6,8 @@ from control.insight.why.pulls import pull_advice
 from lab.images import ARCHITECTURE
 from node.runtime.images import clusterimages, pull
 from node.runtime.interface import ERR_IMAGE_NEVER_PULL, ClusterRegistryUnavailable, RuntimeFailure
-from steersman.images import _client
-from steersman.images._manifests import STAND_IN
+from steersman_common.images import client
+from steersman_common.images.manifests import STAND_IN
 from tests.integration.registries import Certificates, MockRegistry, index_of, noisy_image
 
 REAL, OWN = noisy_image("real", 10), noisy_image("own", 10)
@@ -138,7 +138,7 @@ async def test_a_refusal_of_the_public_registry_is_not_covered_by_the_stand_in(r
 
 
 async def test_an_offline_node_uses_stand_ins_at_once_and_blocks_nothing(registries, monkeypatch):
-    monkeypatch.setattr(_client, "BACKOFF_S", (0.001,) * len(_client.BACKOFF_S))
+    monkeypatch.setattr(client, "BACKOFF_S", (0.001,) * len(client.BACKOFF_S))
     node = await registries.node(offline=True)
     assert (await node.pull(registries.public.add("2", REAL))).digest == REAL.digest
     registries.public.requests.clear()

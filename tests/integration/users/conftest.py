@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from steersman import AsyncClient, config
-from steersman.cli.main import run
 from steersman.transport import GrpcTransport, credentials
+from steersman_cli.main import run
 from tests.integration.served import Cluster
 
 

@@ -16,8 +16,8 @@ from node.podspec.environment import ConfigError, Surroundings
 from node.volumes import diskimage, health, inventory, provisioned, shared
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
-from steersman._shared import localvolumes as local
 from steersman.types import Pod
+from steersman_common import localvolumes as local
 from tests.integration.volumes.test_sizes import MIB, Disk, disk, fill, free  # noqa: F401 - disk is a fixture
 from tests.patience import wait_until
 

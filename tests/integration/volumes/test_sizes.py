@@ -19,8 +19,8 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
-from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from steersman.types import Pod
+from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from tests.patience import wait_until
 
 MIB = 1 << 20

@@ -24,11 +24,11 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, freezer, freezing, inventory, provisioned, staging
 from node.volumes.transfer import export
 from node.volumes.transfer.streams import VolumeStreams
-from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
-from steersman._volumes.listing import compare
-from steersman._volumes.recovery import affinity
 from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
+from steersman_cli.volumes.listing import compare
+from steersman_cli.volumes.recovery import affinity
+from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from tests.patience import wait_until
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart

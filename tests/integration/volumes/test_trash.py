@@ -18,10 +18,10 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, health, provisioned, shared, staging, trashfiles
 from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.trash import Trash
-from steersman._shared import localvolumes as local
-from steersman._shared.trash import RESTORED_FROM, TrashedVolume
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_common import localvolumes as local
+from steersman_common.trash import RESTORED_FROM, TrashedVolume
 from tests.integration.volumes import test_transfer
 from tests.integration.volumes.test_health import small_disk
 from tests.integration.volumes.test_sizes import MIB, Disk, disk, free  # noqa: F401 - disk is a fixture

@@ -11,13 +11,13 @@ from unittest.mock import Mock
 import pytest
 
 from steersman import ApiError
-from steersman._backup.catalog import Manifest
-from steersman._backup.restic import BackupError
-from steersman._backup.restore import Restorer
-from steersman._shared.localvolumes import LAYOUT
-from steersman._shared.trash import ERASING, PERIOD, TRASHED, TrashedVolume
-from steersman._volumes import listing, recovery, trash
-from steersman._volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_cli.backup.catalog import Manifest
+from steersman_cli.backup.restic import BackupError
+from steersman_cli.backup.restore import Restorer
+from steersman_cli.volumes import listing, recovery, trash
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
+from steersman_common.localvolumes import LAYOUT
+from steersman_common.trash import ERASING, PERIOD, TRASHED, TrashedVolume
 from tests.sim.controllers.test_volumes import CLAIM, claim, nodes, pod, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}

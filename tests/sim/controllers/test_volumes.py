@@ -9,10 +9,10 @@ from unittest.mock import Mock
 from control.sessions.documents import VolumeDocument
 from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
-from steersman._shared.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, name_on_node
-from steersman._volumes import listing, recovery
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
+from steersman_cli.volumes import listing, recovery
+from steersman_common.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, name_on_node
 
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 BACKOFF_S = 12.0  # longer than a refused pod waits

@@ -22,10 +22,10 @@ from control.simulation.forecast import forecast
 from control.simulation.loop import SimulatedLoop
 from control.simulation.process import Simulation
 from steersman import ApiError, AsyncClient
-from steersman.cli.admin.drain import drain_node
 from steersman.clock import ManualClock
 from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb
+from steersman_cli.commands.admin.drain import drain_node
 
 ADMIN = Caller("admin", frozenset((MASTERS,)))
 ROUNDING = 155  # the end of a pending pod's wait is a sum that rounds down

@@ -15,7 +15,7 @@ from control.api.pythonpolicies.definition import definition
 from control.simulation.cluster import SimulatedCluster as InProcessCluster
 from control.simulation.loop import SimulatedLoop
 from steersman import ApiError
-from steersman.cli.insight.policy import policy_functions
+from steersman._policyfile import policy_functions
 from steersman.clock import ManualClock, parse_time
 from steersman.testing import SimulatedCluster, simulated_cluster
 
@@ -165,7 +165,7 @@ def descendants(configmap):
 
 def test_a_host_without_a_sandbox_refuses_policies(monkeypatch: pytest.MonkeyPatch) -> None:
     without_library = (
-        "from steersman import policyworker; from steersman._shared import seccomp; "
+        "from steersman import policyworker; from steersman import _seccomp as seccomp; "
         "seccomp.LIBRARY = 'libabsent.so'; policyworker.main()"
     )
     monkeypatch.setattr(process, "COMMAND", (sys.executable, "-c", without_library))

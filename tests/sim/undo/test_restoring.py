@@ -11,9 +11,9 @@ from functools import partial
 import pytest
 
 from steersman import ApiError
-from steersman._shared.localvolumes import PROVISIONER
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.localvolumes import PROVISIONER
 from tests.sim.undo.world import (
     CLAIM,
     POD,

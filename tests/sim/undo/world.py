@@ -22,10 +22,10 @@ from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from control.simulation.process import Simulation
 from steersman import AsyncClient
-from steersman.changes import LAST_APPLIED
 from steersman.clock import ManualClock
 from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
+from steersman_common.changes import LAST_APPLIED
 
 Document = dict[str, Any]
 R = TypeVar("R")

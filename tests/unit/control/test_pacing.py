@@ -3,7 +3,7 @@
 import pytest
 
 from control.pacing import PAUSE_S, PacedDuplex
-from steersman._shared.frames import FRAME_BYTES
+from steersman._streamframes import FRAME_BYTES
 from steersman.v1.streams_pb2 import StreamFrame
 
 FRAME_S = 0.01

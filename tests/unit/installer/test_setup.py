@@ -12,7 +12,7 @@ from installer.flags import Flags
 from installer.host import Host, InstallError, Layout
 from installer.settings import Settings
 from installer.setup import Options, Plan
-from steersman._shared.jointokens import JoinToken
+from steersman_cli.machine.jointokens import JoinToken
 
 CA_HASH = f"sha256:{'ab' * 32}"
 LINKS = [

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab import cluster, startup
-from lab.cli import lab, labs
+from lab.commands import lab, labs
 from lab.topology import Topology
 
 

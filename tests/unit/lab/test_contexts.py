@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from lab import contexts
-from lab.invoker import Invoker
 from steersman import kubeconfig
 from steersman.config import ClusterConfig, ConfigError
+from steersman_cli.machine.invoker import Invoker
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab import cluster
-from lab.cli import lab
+from lab.commands import lab
 from steersman import config
 
 

@@ -1,6 +1,6 @@
 """Which variables a command sees under sudo."""
 
-from lab import invoker
+from steersman_cli.machine import invoker
 
 
 def test_root_keeps_its_own_configuration_file_under_sudo(monkeypatch):

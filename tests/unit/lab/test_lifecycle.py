@@ -19,8 +19,8 @@ from lab.lifecycle import clusters, vagrant
 from lab.lifecycle.vagrant import VagrantProvider
 from lab.topology import LabError, Topology
 from steersman import config
-from steersman.cli.main import steer
 from steersman.config import ClusterConfig
+from steersman_cli.main import steer
 
 # Machines are files; `up` leaves what Ansible would, and fails as long as there is a file `broken`.
 VAGRANT = """#!{python} -IS

@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from lab import packages, preflight
+from lab import preflight
+from lab.preflight import missing_programs
 from lab.topology import Topology
+from steersman_cli.machine import packages
 
 
 @pytest.mark.parametrize(
@@ -34,14 +36,14 @@ def test_missing_programs_come_with_the_distributions_command(
 
 
 def test_only_a_lab_with_etcd_and_monitoring_needs_them(tmp_path: Path) -> None:
-    usual = packages.missing_programs(Topology("a"), path=str(tmp_path))
-    more = packages.missing_programs(Topology("a", store="etcd", prometheus_port=9090), path=str(tmp_path))
+    usual = missing_programs(Topology("a"), path=str(tmp_path))
+    more = missing_programs(Topology("a", store="etcd", prometheus_port=9090), path=str(tmp_path))
     assert set(more) - set(usual) == {"etcd", "prometheus"}
 
 
 def test_a_containerd_that_no_package_installed_is_used(tmp_path: Path) -> None:
     def missing() -> set[str]:
-        return set(packages.packages_of(packages.missing_programs(Topology("a"), path=str(tmp_path))))
+        return set(packages.packages_of(missing_programs(Topology("a"), path=str(tmp_path))))
 
     assert {"containerd", "runc"} & missing() == {"containerd"}
     (tmp_path / "containerd").touch(0o755)

@@ -5,7 +5,7 @@ import pytest
 from lab import preflight
 from lab.topology import LabError, Topology
 from node.checks import addresses
-from steersman._doctor.findings import error, ok, skipped, warning
+from steersman_common.checks.findings import error, ok, skipped, warning
 
 
 def test_warnings_are_progress_and_errors_stop_the_lab(monkeypatch):

@@ -13,12 +13,12 @@ from net.encryption.keeper import Encryption
 from net.kernel import wireguard
 from net.plan import TUNNEL, WIREGUARD_LINKS, Link, Peer, Route, Underlay, desired
 from net.view import HostNetwork, Protection
-from steersman._doctor.findings import Status
-from steersman._doctor.health import judge_encryption
-from steersman._shared import podencryption
-from steersman._shared.podencryption import PublicKeys, published_keys
 from steersman.clock import ManualClock
 from steersman.types import Node
+from steersman_common import podencryption
+from steersman_common.checks.findings import Status
+from steersman_common.checks.health import judge_encryption
+from steersman_common.podencryption import PublicKeys, published_keys
 
 ON = Protection(encrypt=True, key_rotation_s=60)
 

@@ -10,9 +10,9 @@ from net.kernel.mesh import INBOUND
 from net.kernel.ruleset import NO_RULES, RuleTable
 from net.networkpolicies import NetworkPolicies, policy_rules
 from net.view import PolicyView
-from steersman._shared.networkpolicies import read
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
+from steersman_common.networkpolicies import read
 
 
 def make_policy(name="p", **spec):

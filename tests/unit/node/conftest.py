@@ -22,12 +22,12 @@ from node.pods.exits import ExitWatch
 from node.pods.host import ClusterFacts, NodeFacts, PodHost
 from node.pods.state import PodLocal
 from node.pods.worker import PodWorker
-from node.runtime.fake import FakeRuntime
 from node.runtime.interface import Container
 from node.state.assignments import Assignments
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Pod, Secret
+from tests.fake_runtime import FakeRuntime
 from tests.patience import PATIENCE_S
 
 

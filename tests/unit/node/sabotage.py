@@ -19,11 +19,11 @@ from net.view import NetworkView, PolicyView
 from node.agent import Agent
 from node.config import AgentConfig
 from node.podspec.environment import Surroundings
-from node.runtime.fake import FakeRuntime
 from node.runtime.interface import RuntimeFailure
 from steersman.clock import SeededEntropy, SystemClock
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
+from tests.fake_runtime import FakeRuntime
 from tests.patience import PATIENCE_S
 
 SPEED = 25.0  # how much faster than the machine's the agent's time goes

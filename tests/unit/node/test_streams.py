@@ -5,7 +5,7 @@ import asyncio
 import grpc.aio
 
 from node.streams import Frame, _Peer
-from steersman._shared.frames import FRAME_BYTES, MAX_QUEUED_FRAMES
+from steersman._streamframes import FRAME_BYTES, MAX_QUEUED_FRAMES
 
 
 class Call:

@@ -10,8 +10,8 @@ import yaml
 from click.testing import CliRunner
 
 from steersman import config, kubeconfig
-from steersman.cli.main import steer
 from steersman.config import ClusterConfig, ConfigError
+from steersman_cli.main import steer
 
 
 @pytest.fixture

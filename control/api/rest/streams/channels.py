@@ -18,7 +18,7 @@ from typing import Final
 
 import msgspec
 
-from steersman._shared.frames import FRAME_BYTES
+from steersman._streamframes import FRAME_BYTES
 from steersman.v1.streams_pb2 import StreamFrame, TerminalSize
 
 STDIN, STDOUT, STDERR, ERROR, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255

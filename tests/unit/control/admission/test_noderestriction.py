@@ -11,8 +11,8 @@ from control.admission import admit as admit_all
 from control.admission.noderestriction import admit
 from control.identity import Caller
 from control.registry import REGISTRY
-from steersman._shared.nodelabels import may_label
 from steersman.errors import ApiError
+from steersman_common.nodelabels import may_label
 
 AGENT = "system:node:n1"
 NODE = {"metadata": {"name": "n1", "uid": "node-uid"}}

@@ -9,7 +9,7 @@ import pytest
 
 from control.insight import changes, trace
 from control.insight.undo.plan import Inverse, inverse
-from steersman.changes import LAST_APPLIED
+from steersman_common.changes import LAST_APPLIED
 from tests.unit.control.insight.why.world import World, pod
 
 CONFIG = "{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {colour: %s, size: big}}"

@@ -4,7 +4,7 @@ from control.insight.history import chain, entries
 from control.store.history import History
 from control.store.interface import Cause, Delete, Put, Txn
 from control.store.mvcc import Mvcc
-from steersman.changes import Change
+from steersman_common.changes import Change
 
 
 class Past:

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 from control.api.cluster.members import MemberAddresses
 from control.member import apiaddress, bootstrap
-from steersman._shared.cancellation import cancel_and_wait
 from steersman.types import EndpointSlice, Service
+from steersman_common.cancellation import cancel_and_wait
 from tests.patience import until
 from tests.unit.control.member.test_bootstrap import new_cluster
 

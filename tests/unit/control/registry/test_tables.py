@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from control.registry import REGISTRY, fields, table
-from steersman._shared.durations import human_duration
 from steersman.errors import ApiError
+from steersman_common.durations import human_duration
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 

@@ -8,7 +8,7 @@ import pytest
 from control.sessions import remotestreams
 from control.sessions.remotestreams import RemoteDuplex
 from control.sessions.streams import Frame
-from steersman._shared.frames import FRAME_BYTES
+from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
 from tests.patience import until
 

@@ -6,8 +6,8 @@ import msgspec
 
 from control.sessions.documents import NodeDocument
 from control.sessions.reports import node_status_request
-from steersman._shared.podencryption import CONDITION, PublicKeys, published_keys
 from steersman.types import Node
+from steersman_common.podencryption import CONDITION, PublicKeys, published_keys
 
 KEYS = PublicKeys(4, ("A" * 43 + "=", "B" * 42 + "A="))
 

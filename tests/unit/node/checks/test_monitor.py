@@ -7,10 +7,10 @@ import msgspec
 
 from node.checks.monitor import HostMonitor
 from node.events import EventRecorder
-from steersman._doctor.findings import ok, warning
-from steersman._doctor.health import judge_host_events
 from steersman.clock import ManualClock
 from steersman.types import Node
+from steersman_common.checks.findings import ok, warning
+from steersman_common.checks.health import judge_host_events
 
 PROBLEM = warning("cgroups", "no memory controller: limits fail", "sudo reboot")
 

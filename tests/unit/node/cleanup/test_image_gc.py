@@ -6,10 +6,10 @@ import json
 
 from node.cleanup.image_gc import MIN_AGE_S, ImageCollector, ImageUse
 from node.events import EventRecorder
-from node.runtime.fake import FakeRuntime
 from node.state.assignments import Assignments
 from steersman.clock import ManualClock
 from steersman.types import Pod
+from tests.fake_runtime import FakeRuntime
 
 
 def test_the_longest_unused_goes_first_and_nothing_in_use_ever() -> None:

@@ -9,10 +9,10 @@ import pytest
 from node.envoy import resolver
 from node.envoy.destinations import Destinations
 from node.state.assignments import Assignments
-from steersman._shared.destinations import ALLOWED_CIDRS
 from steersman.types import Namespace, Node, Service
 from steersman.types.networking import NetworkPolicy
 from steersman.types.proxy import AddressBlock, Backend
+from steersman_common.destinations import ALLOWED_CIDRS
 from tests.patience import PATIENCE_S, until
 
 

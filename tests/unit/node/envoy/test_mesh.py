@@ -11,9 +11,9 @@ from msgspec.structs import replace as changed
 from node.envoy import mesh
 from node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
-from steersman._shared.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
 from steersman.types import ObjectMeta
 from steersman.types.proxy import ProxyHost, ProxyPorts, Route
+from steersman_common.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
 from tests.unit.node.envoy.test_configuration import OTHER, OWN, configuration, inputs, piece, service, unpacked
 
 __all__ = ["configuration"]

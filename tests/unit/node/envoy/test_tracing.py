@@ -4,8 +4,8 @@ from control.admission import tracecollectors
 from control.admission.chain import CREATE, Request, View
 from control.registry import REGISTRY
 from node.envoy.tracing import collectors
-from steersman._shared.tracing import LABEL
 from steersman.types import Namespace, Service
+from steersman_common.tracing import LABEL
 
 APPROVED = {"metadata": {"name": "monitoring", "labels": {LABEL: "true"}}}
 NAMESPACES = {"monitoring": Namespace.from_dict(APPROVED)}

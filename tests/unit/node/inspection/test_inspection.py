@@ -10,9 +10,9 @@ import pytest
 
 from node.inspection import names, proxy, sockets
 from node.pods.host import ClusterFacts
-from steersman._shared.inspections import ListSockets, Lookup, Outcome, Resolve, Url
 from steersman.types import Secret
 from steersman.types.proxy import Chain, PathMatch, ProxyHost, RequestMatch, Route, TextMatch
+from steersman_common.inspections import ListSockets, Lookup, Outcome, Resolve, Url
 from tests.unit.control.insight.why.tls import tls_secret
 
 

@@ -10,10 +10,10 @@ from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
-from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER
 from steersman.clock import ManualClock
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
+from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
 from tests.unit.node.conftest import ManualTime, at_once
 
 

@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from node.runtime.fake import FakeRuntime
 from node.runtime.interface import (
     ERR_IMAGE_PULL,
     ContainerKey,
@@ -17,6 +16,7 @@ from node.runtime.interface import (
     SandboxSpec,
 )
 from steersman.clock import ManualClock
+from tests.fake_runtime import FakeRuntime
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import pytest
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned, quota
-from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, name_on_node
+from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, name_on_node
 
 
 def made_for_a_claim(path: Path, policy: str = "Delete", **annotations: str) -> PersistentVolume:

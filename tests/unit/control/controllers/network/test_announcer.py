@@ -5,8 +5,8 @@ from typing import Any
 from control.controllers.network.announcer import SILENT_S, View, choose, reconcile
 from control.controllers.nodes.nodelifecycle import heartbeat_period
 from steersman._reconciliation.intents import Patch
-from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import Service
+from steersman_common.annotations import ANNOUNCED_BY
 
 NODES = {f"node-{number}": 0.5 for number in range(1, 6)}
 

@@ -7,8 +7,8 @@ import pytest
 from control.controllers.network.addresspool import parse_pool
 from control.controllers.network.loadbalancer import View, reconcile
 from steersman._reconciliation.intents import Patch, RecordEvent
-from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import Service
+from steersman_common.annotations import ANNOUNCED_BY
 
 POOL = parse_pool("192.0.2.1-192.0.2.2")
 

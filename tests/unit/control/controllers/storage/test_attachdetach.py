@@ -9,9 +9,9 @@ import pytest
 
 from control.controllers.storage.attachdetach import FORCE_S, View, reconcile
 from steersman._reconciliation.intents import Create, Delete, RecordEvent
-from steersman._shared.csivolumes import attachment_name, name_on_node
 from steersman.types import Node
 from steersman.types.storage import CSIDriver, PersistentVolume, VolumeAttachment
+from steersman_common.csivolumes import attachment_name, name_on_node
 
 
 def volume(mode: str = "ReadWriteOnce") -> PersistentVolume:

@@ -18,9 +18,9 @@ from control.controllers.storage.persistentvolumes import (
     unfit,
 )
 from steersman._reconciliation.intents import Create, Patch, RecordEvent, UpdateStatus
-from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman.types import Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 

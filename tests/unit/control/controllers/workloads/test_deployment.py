@@ -7,7 +7,7 @@ import pytest
 from control.controllers.workloads import rollout
 from control.controllers.workloads.deployment import View, reconcile
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, UpdateStatus
-from steersman._shared.annotations import ROLLBACK, ROLLED_BACK
+from steersman_common.annotations import ROLLBACK, ROLLED_BACK
 
 OWNER = [{"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web", "controller": True}]
 

@@ -7,7 +7,7 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from steersman.cli.main import steer
+from steersman_cli.main import steer
 
 PREFIX = "nginx.ingress.kubernetes.io/"
 CONFIG = """\

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from control.insight.why.inspector import Right, Unchecked
-from steersman._shared.inspections import Question
+from steersman_common.inspections import Question
 
 
 class Agents:

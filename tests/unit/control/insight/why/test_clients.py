@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from steersman._doctor.findings import HOST_CHECK_FAILED, HOST_CHECKED
-from steersman._shared.inspections import Connect, ListSockets, Lookup, Outcome, Resolution, Resolve, Socket, Sockets
+from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED
+from steersman_common.inspections import Connect, ListSockets, Lookup, Outcome, Resolution, Resolve, Socket, Sockets
 from tests.unit.control.insight.why.test_services import WEB, service
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from control.insight.why import overview
-from steersman._shared.inspections import ListSockets, Socket, Sockets
+from steersman_common.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.test_services import service
 from tests.unit.control.insight.why.test_workloads import OWNER, WEB, deployed
 from tests.unit.control.insight.why.world import World, crashed, node, pod, waiting

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from steersman._shared.inspections import ListSockets, Socket, Sockets
 from steersman.answers import LogReference
 from steersman.clock import rfc3339
+from steersman_common.inspections import ListSockets, Socket, Sockets
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
 
 NO_IMAGE = (

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from steersman._shared.inspections import ListSockets, Outcome, Socket, Sockets
+from steersman_common.inspections import ListSockets, Outcome, Socket, Sockets
 from tests.unit.control.insight.why.world import World, node, pod, texts, waiting
 
 WEB = {"app": "web"}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from control import views
-from steersman._shared import localvolumes as local
+from steersman_common import localvolumes as local
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
 
 CLAIM = "PersistentVolumeClaim"

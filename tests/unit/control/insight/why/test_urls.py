@@ -9,9 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from control.insight import why
-from steersman._shared.inspections import Certificate, FindRoute, Response, Routing, SendRequest, Url
 from steersman.answers import Answer
 from steersman.types.proxy import Backend, Route
+from steersman_common.inspections import Certificate, FindRoute, Response, Routing, SendRequest, Url
 from tests.unit.control.insight.why.test_clients import cluster
 from tests.unit.control.insight.why.world import START, World, texts
 

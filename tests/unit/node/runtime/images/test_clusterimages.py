@@ -5,8 +5,8 @@ from types import SimpleNamespace
 from node.runtime.images.clusterimages import SILENT_S, ClusterImages, member_addresses
 from node.runtime.images.reference import parse
 from steersman.clock import ManualClock, SeededEntropy
-from steersman.images._errors import RegistryError
 from steersman.types import EndpointSlice
+from steersman_common.images.errors import RegistryError
 
 WEB = parse("web:v1")
 

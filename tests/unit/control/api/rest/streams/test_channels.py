@@ -10,7 +10,7 @@ import pytest
 from control.api.rest.streams.channels import STDOUT, ChannelError, Channels
 from control.api.rest.streams.command import exit_status, expected_streams, failure_status
 from control.api.rest.streams.log import log_request
-from steersman._shared.frames import FRAME_BYTES
+from steersman._streamframes import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import ExecStart, StreamFrame
 

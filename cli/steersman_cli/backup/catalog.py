@@ -1,0 +1,415 @@
+"""What a backup consists of, and finding, verifying and pruning backups.
+
+A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one tar archive:
+
+    pvc-….tar      a volume
+    images.tar     the cluster's own images, as `steer image save` writes them
+    cluster.tar    backup.json (the `Manifest`), state.snapshot, pki/ and objects.json
+
+`cluster.tar` is stored last and atomically, and its manifest has the checksums of the others. A backup that was
+interrupted has none, so it is never listed or restored. A backup is damaged if its snapshots hold fewer bytes than its
+tag `size` says: an archive was deleted with restic, or an earlier version was killed while it stored `cluster.tar`.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import hashlib
+import io
+import tarfile
+import tempfile
+from collections import Counter
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from itertools import takewhile
+from pathlib import Path, PureWindowsPath
+from typing import Any, Final
+
+import msgspec
+
+from steersman.clock import rfc3339
+from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic, Upload
+from steersman_cli.volumes.transfer import CHUNK, Progress
+from steersman_common import snapshots
+
+Document = dict[str, Any]
+
+FORMAT: Final = 1  # raise it when the meaning of the archives changes, and keep reading the older ones
+TAG: Final = "steersman"
+CLUSTER_FILE: Final = "cluster.tar"
+MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
+COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
+LATEST: Final = "latest"
+REPOSITORY: Final = "the repository"  # in the result of `verify`, for damage that may not affect the verified backup
+ID_TIME: Final = "%Y%m%d-%H%M%S"  # an ID begins with the time in UTC
+ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
+MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
+FORGET_BATCH: Final = 400  # snapshots in one command line
+
+
+class DamagedError(BackupError):
+    """The `cluster.tar` of a backup is truncated or invalid."""
+
+
+class Part(msgspec.Struct, frozen=True, rename="camel"):
+    """One archive in the repository. `added`: the bytes of it that the repository did not have yet."""
+
+    snapshot: str
+    file: str
+    size: int
+    sha256: str
+    added: int
+
+
+class SavedVolume(msgspec.Struct, frozen=True, rename="camel"):
+    """A volume in a backup. `claim` is "namespace/name". `live_reason` says why it is not a point-in-time copy."""
+
+    name: str
+    claim: str
+    node: str
+    part: Part
+    live_reason: str = ""
+
+
+class Omission(msgspec.Struct, frozen=True):
+    """Something that a backup lacks."""
+
+    what: str
+    reason: str
+
+
+class Manifest(msgspec.Struct, rename="camel"):
+    """The contents of a backup. `skipped` cannot be backed up at all; `failed` makes the backup partial."""
+
+    id: str
+    cluster: str
+    time: str
+    version: str
+    format: int = FORMAT
+    volumes: list[SavedVolume] = []
+    image_names: list[str] = []
+    images: Part | None = None
+    skipped: list[Omission] = []
+    failed: list[Omission] = []
+    cluster_uid: str = ""  # of the namespace kube-system; tells apart clusters that have the same name
+
+    @property
+    def status(self) -> str:
+        return PARTIAL if self.failed else COMPLETE
+
+    @property
+    def parts(self) -> list[Part]:
+        return [*(volume.part for volume in self.volumes), *([self.images] if self.images else [])]
+
+    def volume(self, name: str) -> SavedVolume | None:
+        return next((volume for volume in self.volumes if volume.name == name), None)
+
+
+class Summary(msgspec.Struct, frozen=True):
+    """What the tags of a backup's last restic snapshot say about it."""
+
+    id: str
+    cluster: str
+    time: str
+    status: str
+    volumes: int
+    size: int
+    snapshot: str
+    cluster_uid: str = msgspec.field(default="", name="clusterUid")
+
+
+@dataclass(frozen=True)
+class Backup:
+    """An opened backup.
+
+    Attributes:
+        files: the other files of `cluster.tar`, by name.
+        is_default: the user named no backup, so what this one failed to save may be restored from an older one.
+        snapshots: the restic snapshot of each archive. After `restic copy`, these differ from the IDs in the manifest.
+    """
+
+    restic: Restic
+    manifest: Manifest
+    files: Mapping[str, bytes]
+    is_default: bool = False
+    snapshots: Mapping[str, str] = field(default_factory=dict)
+
+    @cached_property
+    def objects(self) -> list[Document]:
+        return msgspec.json.decode(self.files[OBJECTS])
+
+    def read(self, part: Part) -> Generator[bytes, None, None]:
+        """The bytes of an archive. Raises BackupError after the last of them if they are not those that were saved."""
+        digest = hashlib.sha256()
+        with self.restic.download(self.snapshots.get(part.file, part.snapshot), part.file) as stream:
+            while chunk := stream.read(CHUNK):
+                digest.update(chunk)
+                yield chunk
+        if digest.hexdigest() != part.sha256:
+            raise BackupError(f"{part.file} of backup {self.manifest.id} is damaged: restore another backup")
+
+    def older(self, file: str) -> Iterator[Backup]:
+        """The same cluster's older backups that have this archive, newest first. Raises BackupError."""
+        restic_snapshots, backups = _inventory(self.restic)
+        for summary in reversed(list(takewhile(lambda summary: summary.id != self.manifest.id, backups))):
+            same_cluster = summary.cluster == self.manifest.cluster and summary.cluster_uid in (
+                "",
+                self.manifest.cluster_uid,
+            )
+            if same_cluster and summary.status != DAMAGED and file in _archives(restic_snapshots, summary.id):
+                yield _open(self.restic, summary, restic_snapshots)
+
+
+class PartWriter(io.RawIOBase):
+    """Writes an archive to the repository. `part` describes it after `writing` has ended."""
+
+    def __init__(self, upload: Upload, file: str, progress: Progress) -> None:
+        self._upload = upload
+        self._file = file
+        self._progress = progress
+        self._digest = hashlib.sha256()
+        self._size = 0
+
+    def write(self, data: Any) -> int:
+        self._upload.stream.write(data)
+        self._digest.update(data)
+        self._size += len(data)
+        self._progress.advance(len(data))
+        return len(data)
+
+    @property
+    def part(self) -> Part:
+        return Part(self._upload.snapshot, self._file, self._size, self._digest.hexdigest(), self._upload.added)
+
+
+@contextmanager
+def writing(restic: Restic, manifest: Manifest, file: str, progress: Progress, *tags: str) -> Iterator[PartWriter]:
+    """Add an archive to a backup."""
+    tags = (TAG, f"backup={manifest.id}", f"cluster-uid={manifest.cluster_uid}", *tags)
+    with restic.upload(file, manifest.cluster, tags, atomic=file == CLUSTER_FILE) as upload:
+        yield PartWriter(upload, file, progress)
+
+
+def finish(restic: Restic, manifest: Manifest, files: Mapping[str, bytes], progress: Progress) -> Part:
+    """Store `cluster.tar`, which makes the backup visible."""
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        for name, content in {MANIFEST: msgspec.json.encode(manifest), **files}.items():
+            entry = tarfile.TarInfo(name)
+            entry.size, entry.mode = len(content), 0o600
+            tar.addfile(entry, io.BytesIO(content))
+    size = sum(part.size for part in manifest.parts) + archive.tell()
+    tags = (f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}")
+    if manifest.parts and {part.file for part in manifest.parts} - set(_archives(restic.snapshots(TAG), manifest.id)):
+        raise BackupError(f"backup {manifest.id} was pruned while it was being made: repeat the command")
+    with writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer:
+        writer.write(archive.getvalue())
+    return writer.part
+
+
+def _tags(snapshot: Document) -> dict[str, str]:
+    return dict(tag.split("=", 1) for tag in snapshot.get("tags") or () if "=" in tag)
+
+
+def _archives(restic_snapshots: Sequence[Document], backup_id: str) -> dict[str, str]:
+    """The snapshot IDs of a backup's archives, by file name. The backup may have been made on Windows."""
+    own = (snapshot for snapshot in restic_snapshots if _tags(snapshot).get("backup") == backup_id)
+    return {PureWindowsPath(snapshot["paths"][0]).name: snapshot["id"] for snapshot in own}
+
+
+def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
+    """The finished backups among restic's snapshots, oldest first."""
+    finished = [
+        Summary(
+            tags["backup"],
+            snapshot["hostname"],
+            tags["time"],
+            tags["status"],
+            int(tags["volumes"]),
+            int(tags["size"]),
+            snapshot["id"],
+            tags.get("cluster-uid", ""),
+        )
+        for snapshot in sorted(restic_snapshots, key=lambda snapshot: snapshot["time"])
+        if "status" in (tags := _tags(snapshot))
+    ]
+    return sorted(finished, key=lambda summary: summary.time)
+
+
+def _inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
+    """Restic's snapshots, and the backups among them."""
+    restic_snapshots, sizes, stored = restic.snapshots(TAG), restic.sizes(TAG), Counter[str]()
+    for snapshot in restic_snapshots:
+        stored[_tags(snapshot).get("backup", "")] += sizes.get(snapshot["id"], 0)
+    return restic_snapshots, [
+        backup if stored[backup.id] >= backup.size else msgspec.structs.replace(backup, status=DAMAGED)
+        for backup in summaries(restic_snapshots)
+    ]
+
+
+def list_backups(restic: Restic) -> list[Summary]:
+    """The backups in a repository, oldest first. Raises BackupError."""
+    return _inventory(restic)[1]
+
+
+def select(backups: Sequence[Summary], name: str) -> Summary:
+    """The backup with this ID, or the latest. Raises BackupError."""
+    if not backups:
+        raise BackupError("the repository has no backups: `steer backup create` makes one")
+    if name != LATEST:
+        match = next((backup for backup in backups if backup.id == name), None)
+        if match is None:
+            raise BackupError(f'the repository has no backup "{name}": `steer backup list` shows the IDs')
+        return match
+    if len(clusters := sorted({backup.cluster for backup in backups})) > 1:
+        raise BackupError(
+            f"the repository has backups of the clusters {', '.join(clusters)}: give an ID from `steer backup list`"
+        )
+    return backups[-1]
+
+
+def open_backup(restic: Restic, name: str, *, skip_damaged: bool = True) -> Backup:
+    """Read the manifest and the small files of the backup with this ID, or of the latest. Raises BackupError."""
+    if name != LATEST or not skip_damaged:
+        restic_snapshots = restic.snapshots(TAG)
+        return _open(restic, select(summaries(restic_snapshots), name), restic_snapshots)
+    restic_snapshots, backups = _inventory(restic)
+    while select(backups, LATEST).status == DAMAGED and len(backups) > 1:
+        restic.warn(f"backup {backups.pop().id} is damaged, so an older backup is used")
+    latest = backups[-1]
+    earlier = next((b for b in reversed(backups) if b.cluster_uid != latest.cluster_uid and b.status != DAMAGED), None)
+    if earlier and len({_inspected(restic, backup, restic_snapshots).cluster_uid for backup in (earlier, latest)}) > 1:
+        message = (
+            f"the repository also has backups of another cluster named {latest.cluster}, the newest being {earlier.id}"
+        )
+        if earlier.volumes and not latest.volumes:  # probably a lost cluster and its empty replacement
+            raise BackupError(f"{message}. The latest backup, {latest.id}, has no volumes: give one of these IDs")
+        restic.warn(message)
+    return replace(_open(restic, latest, restic_snapshots), is_default=True)
+
+
+def _inspected(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Summary:
+    """Complete the summary of an earlier version's backup, whose tags have neither a UID nor an exact size."""
+    if summary.cluster_uid:
+        return summary
+    try:
+        return msgspec.structs.replace(
+            summary, cluster_uid=cluster_uid(_open(restic, summary, restic_snapshots).objects)
+        )
+    except DamagedError:
+        return msgspec.structs.replace(summary, status=DAMAGED)
+
+
+def cluster_uid(objects: Sequence[Document]) -> str:
+    """The UID of the namespace kube-system among a cluster's objects."""
+    namespaces = (document["metadata"] for document in objects if document["kind"] == "Namespace")
+    return next((metadata["uid"] for metadata in namespaces if metadata["name"] == "kube-system"), "")
+
+
+def _open(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Backup:
+    with restic.download(summary.snapshot, CLUSTER_FILE) as stream:
+        content = stream.read()
+    try:
+        with tarfile.open(fileobj=io.BytesIO(content)) as tar:
+            files = {entry.name: file.read() for entry in tar if (file := tar.extractfile(entry))}
+        if msgspec.json.decode(files[MANIFEST])["format"] > FORMAT:
+            raise BackupError(f"backup {summary.id} was made by a newer version: upgrade steer to read it")
+        manifest = msgspec.json.decode(files.pop(MANIFEST), type=Manifest)
+        if not content.endswith(bytes(2 * tarfile.BLOCKSIZE)):  # tarfile accepts an archive that ends between two files
+            raise tarfile.ReadError("unexpected end of data")
+        return Backup(restic, manifest, files, snapshots=_archives(restic_snapshots, summary.id))
+    except (tarfile.TarError, KeyError, msgspec.MsgspecError) as error:
+        raise DamagedError(f"backup {summary.id} is damaged ({error!r}): restore another backup") from None
+
+
+def verify(backup: Backup, progress: Progress) -> list[Omission]:
+    """Check the repository's structure, and read every archive of a backup. Returns what is damaged."""
+    damaged = []
+    progress.begin("checking the repository")
+    try:
+        backup.restic.run("check", "--no-lock")  # its exclusive lock would make a running backup fail
+    except BackupError as error:
+        damaged.append(Omission(REPOSITORY, str(error)))
+    for part in backup.manifest.parts:
+        progress.begin(f"reading {part.file}", part.size)
+        try:
+            for chunk in backup.read(part):
+                progress.advance(len(chunk))
+        except BackupError as error:
+            damaged.append(Omission(part.file, str(error)))
+    if STATE in backup.files:
+        with tempfile.TemporaryDirectory() as directory:
+            (path := Path(directory, STATE)).write_bytes(backup.files[STATE])
+            try:
+                snapshots.verify(path)
+            except snapshots.SnapshotFileError as error:
+                damaged.append(Omission(STATE, str(error)))
+    return damaged
+
+
+def expired(
+    restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, now: dt.datetime
+) -> dict[str, list[str]]:
+    """The backups to delete, each with the IDs of its restic snapshots.
+
+    Of each cluster, the newest `keep` complete backups stay, and everything that is newer than the oldest of
+    them. So neither a series of failures nor a backup with a date in the future pushes out the good backups.
+    """
+    kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set()
+    for backup in reversed(backups):
+        cluster = (backup.cluster, backup.cluster_uid)
+        if kept[cluster] == keep:
+            expired_ids.add(backup.id)
+        elif backup.status == COMPLETE and backup.time <= rfc3339(now + MAX_CLOCK_SKEW):
+            kept[cluster] += 1
+            if kept[cluster] == keep:
+                oldest_kept[cluster] = oldest_kept[backup.cluster, ""] = backup.id  # "": for snapshots without a UID
+    listed, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
+    expired_ids |= {
+        b.id for b in backups if b.status == DAMAGED and b.id < oldest_kept.get((b.cluster, b.cluster_uid), "")
+    }
+    result: dict[str, list[str]] = {}
+    for snapshot in restic_snapshots:
+        tags = _tags(snapshot)
+        backup_id, cluster = tags.get("backup", ""), (snapshot["hostname"], tags.get("cluster-uid", ""))
+        is_leftover = backup_id not in listed and "" < backup_id < max(abandoned, oldest_kept.get(cluster, ""))
+        if backup_id in expired_ids or is_leftover:
+            result.setdefault(backup_id, []).append(snapshot["id"])
+    return result
+
+
+def _check_before_deleting(restic: Restic) -> None:
+    """If the repository has lost files, the old backups may be the only ones that can still be restored."""
+    try:
+        restic.run("check")
+    except (LockedError, NoSpaceError):
+        raise
+    except BackupError as error:
+        raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
+
+
+def prune(restic: Restic, keep: int, now: dt.datetime, *, dry_run: bool) -> list[str]:
+    """Delete the expired backups and free their space. Returns their IDs. Raises BackupError."""
+    restic_snapshots, backups = _inventory(restic)
+    backups = [_inspected(restic, backup, restic_snapshots) for backup in backups]
+    for backup in backups:
+        if backup.status == DAMAGED:
+            restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
+    doomed = expired(restic_snapshots, backups, keep, now)
+    if dry_run:
+        return sorted(doomed)
+    if doomed:
+        _check_before_deleting(restic)
+    # Manifests first: if this is interrupted, no listed backup lacks its archives.
+    manifests = [backup.snapshot for backup in backups if backup.id in doomed]
+    archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
+    for group in (manifests, archives):
+        for start in range(0, len(group), FORGET_BATCH):
+            restic.run("forget", *group[start : start + FORGET_BATCH])
+    try:
+        restic.run("prune")  # also if nothing has expired: an interrupted backup or prune leaves unused data
+    except NoSpaceError:
+        restic.run("prune", "--max-repack-size=0")  # deletes only the files that are completely unused
+    return sorted(doomed)

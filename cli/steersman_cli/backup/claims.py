@@ -1,0 +1,230 @@
+"""Gives one volume or claim its saved data.
+
+A new claim names a PersistentVolume that is created only when the data is on the node, so no pod can start on an empty
+volume. The claim has the annotation `RESTORING` until it is bound, and a repeated restore continues with the same volume.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, closing
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import Any, Final
+
+from steersman import quantity
+from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
+from steersman.types import Node
+from steersman_cli.backup.catalog import Backup, SavedVolume
+from steersman_cli.backup.restic import BackupError
+from steersman_cli.backup.selection import label, of_kind
+from steersman_cli.volumes import placement, recovery, replacement, transfer
+from steersman_cli.volumes.listing import MISSING, ORPHANED, Volume, compare, list_volumes
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
+from steersman_cli.volumes.transfer import DataExistsError, Progress
+from steersman_common import localvolumes as local
+from steersman_common import trash
+
+Document = dict[str, Any]
+
+RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
+RESTORED_TO: Final = (
+    "steersman.io/restored-to"  # annotation of a volume: the other node to which a restore sends its data
+)
+
+
+@dataclass(slots=True)
+class VolumeRestorer:
+    """Restores volumes of one backup. Its methods return the node, and raise ApiError, BackupError or VolumeError.
+
+    Attributes:
+        target: the node to restore on. "": the volume's own node, or another if that one has left the cluster.
+    """
+
+    client: AsyncClient
+    backup: Backup
+    progress: Progress
+    target: str = ""
+    overwrite: bool = False
+
+    def _destination(self, nodes: dict[str, Node], home: str) -> Node:
+        if self.target or home in nodes:
+            return placement.ready_node(nodes, self.target or home)
+        # Every run chooses the same successor for a lost node, so that a pod's volumes stay together.
+        saved_nodes = sorted({home, *(node["metadata"]["name"] for node in of_kind(self.backup.objects, "Node"))})
+        candidates = placement.schedulable(nodes)
+        return nodes[candidates[saved_nodes.index(home) % len(candidates)]]
+
+    async def _node_for(self, saved: SavedVolume) -> Node:
+        return self._destination({node.name: node for node in (await self.client.list(Node)).items}, saved.node)
+
+    async def _send(
+        self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
+    ) -> str:
+        """Put the saved data on a node. Returns its layout there. `is_own_copy`: data at that place is an earlier run's."""
+        self._check_mode(saved, volume)
+
+        async def archive() -> AsyncGenerator[bytes, None]:
+            if moves:  # the node has accepted the transfer, so it has no other data at that place
+                await self._mark(volume, node.name)
+            self.progress.begin(f"restoring {label(saved.name, saved.claim)} on {node.name}", saved.part.size)
+            chunks = self.backup.read(saved.part)
+            reading = asyncio.ensure_future(asyncio.sleep(0, b""))
+            with closing(chunks):
+                try:
+                    while chunk := await asyncio.shield(
+                        reading := asyncio.ensure_future(asyncio.to_thread(next, chunks, b""))
+                    ):
+                        yield chunk
+                finally:
+                    await asyncio.gather(reading, return_exceptions=True)  # a running generator cannot be closed
+
+        async with aclosing(archive()) as chunks:
+            return await transfer.import_volume(
+                self.client, node.name, volume, chunks, self.progress, overwrite=self.overwrite or is_own_copy
+            )
+
+    async def _mark(self, volume: Document, node: str | None) -> None:
+        await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
+
+    async def _has_own_copy(self, volume: Volume, node: str) -> bool:
+        """Whether an interrupted restore left unused data on a node. The copy of a move may be newer than the backup."""
+        annotations = volume.document["metadata"]["annotations"]
+        if annotations.get(RESTORED_TO) != node or local.COPIED_TO in annotations:
+            return False
+        copies = (await list_volumes(self.client, node)).volumes
+        return any((copy.path, copy.status, copy.document.get("uid")) == (volume.path, ORPHANED, "") for copy in copies)
+
+    def _check_mode(self, saved: SavedVolume, target: Document) -> None:
+        mode = self._saved_document(saved)["spec"]["volumeMode"]
+        if mode != target["spec"]["volumeMode"]:
+            raise BackupError(f"the saved volume has volumeMode {mode}, unlike the claim")
+
+    def _saved_document(self, saved: SavedVolume) -> Document:
+        return next(d for d in of_kind(self.backup.objects, "PersistentVolume") if d["metadata"]["name"] == saved.name)
+
+    async def into_volume(self, saved: SavedVolume, document: Document) -> str:
+        """Restore into an existing PersistentVolume. Raises DataExistsError."""
+        name = document["metadata"]["name"]
+        if not placement.is_provisioned(document):
+            raise BackupError(f"{name} was not provisioned by the cluster: restore into a new claim with --into")
+        node_documents = (await self.client.list("nodes")).items
+        nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
+        (volume,) = compare([document], node_documents, {})
+        node = self._destination(nodes, volume.node)
+        moves = volume.node not in ("", node.name)
+        if document["metadata"]["annotations"].get(RESTORED_TO) == volume.node:  # interrupted after the switch
+            await placement.reschedule_pods(self.client, volume, volume.node, self.progress)
+            await self._mark(document, None)
+        if volume.status != MISSING and local.LAYOUT in document["metadata"]["annotations"]:
+            if self.overwrite:
+                await placement.check_unused(self.client, volume)
+            elif moves:
+                raise DataExistsError(f"the volume already has data on {volume.node}")
+        if not moves:
+            await self._send(saved, document, node)
+            return node.name
+        async with placement.held(self.client, volume, node.name):
+            try:
+                is_own_copy = await self._has_own_copy(volume, node.name)
+                layout = await self._send(saved, document, node, is_own_copy=is_own_copy, moves=True)
+            except DataExistsError as error:
+                raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
+            await placement.rehome(self.client, volume, node, layout, self.progress)
+        await self._mark(document, None)
+        if volume.status != MISSING:
+            self.progress.warn(
+                f"the previous data of {name} stays on {volume.node}; `steer volume delete {name}` deletes it"
+            )
+        return node.name
+
+    async def reservation(self, saved: SavedVolume) -> Document:
+        """The merge patch that makes an unbound claim wait for a saved volume's data."""
+        await self._node_for(saved)  # fail before a claim is created or changed
+        return {
+            "metadata": {"annotations": {RESTORING: self.backup.manifest.id}},
+            "spec": {"volumeName": f"pvc-{SystemEntropy().uid()}"},
+        }
+
+    async def into_claim(self, saved: SavedVolume, namespace: str, name: str) -> str:
+        """Restore into an existing claim. Raises DataExistsError."""
+        claim = await self.client.get(CLAIMS, name, namespace)
+        self._check_mode(saved, claim)
+        if not claim["spec"].get("volumeName"):
+            claim = await self.client.patch(CLAIMS, name, await self.reservation(saved), namespace)
+        volume_name, awaited = claim["spec"]["volumeName"], claim["metadata"].get("annotations", {}).get(RESTORING)
+        await replacement.resume(self.client, lambda volume: volume["metadata"]["name"] == volume_name)
+        volume = await recovery.get_or_none(self.client, VOLUMES, volume_name)
+        if volume is None:
+            node = await self._create_volume(
+                saved, claim, is_own_copy=bool(awaited) and claim["status"]["phase"] == "Pending"
+            )
+        elif volume["spec"].get("claimRef", {}).get("uid") != claim["metadata"]["uid"]:
+            raise BackupError(
+                f"the claim {namespace}/{name} is not bound to its volume {volume_name}: delete the claim first"
+            )
+        else:
+            try:
+                node = await self.into_volume(saved, volume)
+            except DataExistsError:
+                if awaited != self.backup.manifest.id:
+                    raise
+                node = volume["metadata"]["annotations"][local.SELECTED_NODE]
+
+        async def is_bound() -> bool:
+            return bool((await self.client.get(CLAIMS, name, namespace))["status"]["phase"] == "Bound")
+
+        await recovery.until(is_bound, f"the claim {namespace}/{name} is not bound to {volume_name}")
+        if awaited:
+            await self.client.patch(CLAIMS, name, {"metadata": {"annotations": {RESTORING: None}}}, namespace)
+        return node
+
+    async def _create_volume(self, saved: SavedVolume, claim: Document, *, is_own_copy: bool) -> str:
+        name = claim["spec"]["volumeName"]
+        if not is_own_copy and await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name):
+            raise BackupError(
+                f"the claim names the volume {name}, which is in the trash and may have newer data than the backup: see "
+                "`steer volume list`. To use the backup instead, delete the claim and repeat the command"
+            )
+        node = await self._node_for(saved)
+        volume = _new_volume(self._saved_document(saved), name, claim, node)
+        await self.client.create(volume, dry_run=True)
+        try:
+            volume["metadata"]["annotations"][local.LAYOUT] = await self._send(
+                saved, volume, node, is_own_copy=is_own_copy
+            )
+        except DataExistsError as error:
+            raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
+        await self.client.create(volume)
+        return node.name
+
+
+def _new_volume(saved: Document, name: str, claim: Document, node: Node) -> Document:
+    """A PersistentVolume like a saved one, reserved for a claim."""
+    source = "local" if "local" in saved["spec"] else "hostPath"
+    sizes = (saved["spec"]["capacity"]["storage"], claim["spec"]["resources"]["requests"]["storage"])
+    spec = {
+        **saved["spec"],
+        **{
+            key: claim["spec"][key] for key in ("accessModes", "storageClassName", "volumeMode") if key in claim["spec"]
+        },
+        source: {"path": str(PurePosixPath(saved["spec"][source]["path"]).with_name(name))},
+        "capacity": {"storage": max(map(str, sizes), key=quantity.units)},
+        "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+        | {key: value for key, value in claim["metadata"].items() if key in ("namespace", "name", "uid")},
+    }
+    if source == "local":
+        spec["nodeAffinity"] = recovery.affinity(node)
+    annotations = {
+        key: value for key, value in saved["metadata"]["annotations"].items() if key in (local.SIZE, trash.PERIOD)
+    }
+    annotations |= {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: node.name}
+    metadata = {
+        "name": name,
+        "labels": saved["metadata"].get("labels", {}),
+        "annotations": annotations,
+        "finalizers": [local.FINALIZER],
+    }
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}

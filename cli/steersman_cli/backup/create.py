@@ -1,0 +1,180 @@
+"""Makes a backup: the state and keys, then the images, then the volumes.
+
+The state is saved first, so every volume that it names is at least as new as the state. A volume or image that fails
+makes the backup partial, and does not stop the others. A failure of the repository stops the backup.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, SystemEntropy, rfc3339
+from steersman.errors import ApiError
+from steersman.v1 import cluster_pb2
+from steersman.version import VERSION
+from steersman_cli.backup import catalog, images
+from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
+from steersman_cli.backup.hooks import Hooks
+from steersman_cli.backup.restic import BackupError, Restic, ResticError
+from steersman_cli.backup.selection import NO_DATA_YET, Group, label, select_volumes
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.volumes import transfer
+from steersman_cli.volumes.recovery import VolumeError
+from steersman_cli.volumes.transfer import Progress
+from steersman_common import backups, snapshots
+from steersman_common import localvolumes as local
+
+Document = dict[str, Any]
+
+PAGE: Final = 500  # objects per request
+NOT_SAVED: Final = (("v1", "Event"), ("events.k8s.io/v1", "Event"), ("storage.steersman.io/v1", "TrashedVolume"))
+
+
+@dataclass(frozen=True, slots=True)
+class Creator:
+    """Makes one backup of the cluster `cluster`.
+
+    Attributes:
+        max_freeze_s: how long a volume's writes may wait.
+        drill_namespace: save no images and only this namespace's volumes, and do not count as a backup for monitoring.
+    """
+
+    client: AsyncClient
+    registry: ClusterRegistry
+    restic: Restic
+    cluster: str
+    progress: Progress
+    max_freeze_s: int
+    drill_namespace: str = ""
+
+    async def run(self) -> tuple[Manifest, int]:
+        """Returns the manifest, and the bytes that were new to the repository. Raises ApiError, BackupError."""
+        now = SystemClock().now()
+        manifest = Manifest(
+            f"{now.strftime(catalog.ID_TIME)}-{SystemEntropy().token(4)}", self.cluster, rfc3339(now), VERSION
+        )
+        keys = await self.client.transport.unary("Cluster", "ExportKeys", cluster_pb2.ExportKeysRequest())
+        if await asyncio.to_thread(self.restic.ensure_repository):
+            self.progress.begin(f"created a new repository at {self.restic.display_name}")
+        self.progress.begin("saving the cluster's state")
+        files = {f"{catalog.PKI}/{name}": keys.files[name] for name in sorted(keys.files)}
+        files |= await self._state(manifest)
+        objects = await self._objects(manifest)
+        files[catalog.OBJECTS] = msgspec.json.encode(objects)
+        manifest.cluster_uid = catalog.cluster_uid(objects)
+        if not self.drill_namespace:
+            await self._save_images(manifest)
+        selection = select_volumes(objects, self.drill_namespace)
+        manifest.skipped += selection.skipped
+        manifest.failed += selection.failed
+        for group in selection.groups:
+            await self._save_group(group, manifest)
+        self.progress.begin("finishing the backup")
+        last = await asyncio.to_thread(catalog.finish, self.restic, manifest, files, self.progress)
+        if not manifest.failed and not self.drill_namespace:
+            await self._record(manifest)
+        return manifest, sum(part.added for part in (*manifest.parts, last))
+
+    async def _state(self, manifest: Manifest) -> dict[str, bytes]:
+        if (await self.client.members()).etcd:
+            manifest.skipped.append(Omission("the control plane's state", "it is in etcd: use `etcdctl snapshot save`"))
+            return {}
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory, catalog.STATE)
+            try:
+                await snapshots.save(self.client.snapshot_parts(), path)
+            except snapshots.SnapshotFileError as error:
+                raise BackupError(str(error)) from None
+            return {catalog.STATE: await asyncio.to_thread(path.read_bytes)}
+
+    async def _objects(self, manifest: Manifest) -> list[Document]:
+        """All objects as the API serves them. A namespace is restored from these, without starting a control plane."""
+        objects: list[Document] = []
+        for kind in await self.client.kinds():
+            if (
+                kind.stored_as
+                or (kind.api_version, kind.kind) in NOT_SAVED
+                or not {"list", "create"} <= set(kind.verbs)
+            ):
+                continue
+            token = ""
+            try:
+                while True:
+                    page = await self.client.list(f"{kind.api_version}/{kind.kind}", limit=PAGE, continue_token=token)
+                    objects += [{**item, "apiVersion": kind.api_version, "kind": kind.kind} for item in page.items]
+                    if not (token := page.continue_token):
+                        break
+            except ApiError as error:
+                if kind.api_version == "v1":  # without these, the backup would not know its volumes
+                    raise
+                manifest.failed.append(Omission(f"the {kind.plural} of {kind.api_version}", error.message))
+        return objects
+
+    async def _save_images(self, manifest: Manifest) -> None:
+        try:
+            await asyncio.to_thread(images.save, self.registry, self.restic, manifest, self.progress)
+        except ApiError as error:
+            manifest.failed.append(Omission(images.ALL, error.message))
+
+    async def _save_group(self, group: Group, manifest: Manifest) -> None:
+        hooks = None
+        try:
+            hooks = Hooks(self.client, group.pods)
+            try:
+                await self._copy(group, hooks, manifest)
+            finally:
+                await hooks.after()
+        except ResticError:
+            raise
+        except (ApiError, BackupError, VolumeError) as error:
+            saved = {volume.name for volume in manifest.volumes}
+            for volume in (volume for volume in group.volumes if volume.name not in saved):
+                what, used = (
+                    label(volume.name, volume.claim),
+                    local.LAYOUT in volume.document["metadata"]["annotations"],
+                )
+                if isinstance(error, transfer.NoDataError) and not used:
+                    manifest.skipped.append(Omission(what, NO_DATA_YET))
+                else:
+                    manifest.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
+        finally:
+            if hooks is not None:
+                for warning in hooks.warnings:
+                    self.progress.warn(warning)
+                manifest.failed += [Omission("a hook", failure) for failure in hooks.errors]
+
+    async def _copy(self, group: Group, hooks: Hooks, manifest: Manifest) -> None:
+        self.progress.begin(f"copying {', '.join(label(v.name, v.claim) for v in group.volumes)} on {group.node}")
+        await hooks.before()
+        documents = [volume.document for volume in group.volumes]
+        async with transfer.exported(self.client, group.node, documents, max_freeze_s=self.max_freeze_s) as export:
+            if not export.live_reason:
+                await hooks.after()
+            for volume in group.volumes:
+                what = label(volume.name, volume.claim)
+                self.progress.begin(f"saving {what}")
+                tags = [f"claim={volume.claim}"] if volume.claim else []
+                with catalog.writing(self.restic, manifest, f"{volume.name}.tar", self.progress, *tags) as writer:
+                    async for chunk in export.next_archive():
+                        await asyncio.to_thread(writer.write, chunk)
+                live_reason = export.live_reason if group.pods else ""
+                manifest.volumes.append(SavedVolume(volume.name, volume.claim, volume.node, writer.part, live_reason))
+
+    async def _record(self, manifest: Manifest) -> None:
+        record = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": backups.RECORD_NAME},
+            "data": {"id": manifest.id, "time": manifest.time, "repository": self.restic.display_name},
+        }
+        try:
+            await self.client.apply([record], namespace=backups.RECORD_NAMESPACE, force=True, check=True)
+        except ApiError as error:
+            self.progress.warn(f"the backup is complete, but monitoring will not know about it: {error.message}")

@@ -1,0 +1,283 @@
+"""Runs restic, which encrypts, deduplicates and stores the backups.
+
+Only features of restic 0.14 are used, because Debian 12 has that version. restic reads its own environment variables,
+such as the credentials for S3, so every storage backend of restic works.
+
+Reading takes no lock, so backups can be listed and restored from a repository that is full, read-only or locked.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO, Any, Final
+
+from steersman_cli.backup import ownership
+
+PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
+IGNORED_VARIABLES: Final = (
+    "RESTIC_REPOSITORY_FILE",
+    "RESTIC_HOST",  # would hide all backups, because their host is the cluster's name
+    "RESTIC_PROGRESS_FPS",  # would fill restic's output pipe during an upload
+)
+ALREADY_EXISTS: Final = re.compile("config (file )?already (exists|initialized)")  # each backend has its own wording
+NO_SPACE: Final = re.compile(
+    "no space left|not enough space|(quota|storage cap) exceeded|insufficient storage", re.IGNORECASE
+)
+LOCKED: Final = "repository is already locked"
+LOCK_WAIT_S: Final = 60  # for another process to release its lock
+LOCK_POLL_S: Final = 5
+NO_REPOSITORY: Final = re.compile(
+    "unable to open config file.*(no such file|does not exist|cannot find)", re.IGNORECASE
+)
+NO_KEY: Final = "wrong password or no key found"
+STACK_FRAME: Final = re.compile(r"(github\.com/|golang\.org/|runtime\.|main\.)\S+$|\S+\.(go|s):\d+$")
+STOP_S: Final = 10.0  # for an interrupted restic to remove its lock
+ERROR_LINES: Final = 12
+
+
+class BackupError(Exception):
+    """A backup operation failed or was refused. The message says why, and what to do."""
+
+
+class ResticError(BackupError):
+    """restic failed."""
+
+
+class LockedError(ResticError):
+    """Another process has locked the repository."""
+
+
+class NoSpaceError(ResticError):
+    """The repository's storage, or restic's temporary directory, is full."""
+
+
+@dataclass(slots=True)
+class Upload:
+    """A file that is being written to the repository. `snapshot` and `added` (bytes) are set when it is complete."""
+
+    stream: IO[bytes]
+    snapshot: str = ""
+    added: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Restic:
+    """A repository. `warn` gets restic's messages about requests that it retries, which can go on for minutes."""
+
+    repository: str
+    password_file: Path | None = None
+    flags: Sequence[str] = ()
+    warn: Callable[[str], None] = field(default=lambda _message: None)
+    scope: str = ""  # a tag that is added to new snapshots; snapshots without it are not listed, and so never pruned
+
+    def __post_init__(self) -> None:
+        if shutil.which("restic") is None:
+            raise BackupError(
+                "backups need the program restic, which is not on the PATH. Install it on this machine, for example with "
+                "`sudo apt install restic`, `sudo dnf install restic` or `brew install restic`"
+            )
+        if not self.repository:
+            raise BackupError(
+                "name the backup repository with --repo or RESTIC_REPOSITORY: a directory, sftp:USER@HOST:/PATH or "
+                "s3:https://HOST/BUCKET"
+            )
+        if self.password_file is None and not any(map(os.environ.get, PASSWORD_VARIABLES)):
+            raise BackupError(
+                "backups are encrypted: give the password with --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD. "
+                "Keep a copy of it outside the cluster, because no backup can be read without it"
+            )
+
+    @property
+    def display_name(self) -> str:
+        """The repository without the password that its URL may have."""
+        return re.sub(r"(://[^/:@]*):[^/]*@", r"\1@", self.repository)
+
+    def ensure_repository(self) -> bool:
+        """Create the repository if it does not exist. Returns whether it was created."""
+        # Opening it first would not do: newer versions retry for 15 minutes if an S3 bucket does not exist.
+        try:
+            self.run("init")
+        except ResticError as error:
+            if ALREADY_EXISTS.search(str(error)):
+                self.run("cat", "config")  # checks the password, and that the repository can be locked
+                return False
+            raise
+        return True
+
+    def run(self, *arguments: str) -> bytes:
+        """The output of a restic command. If the repository is locked, this removes stale locks and waits for others."""
+        for attempt in range(1 + LOCK_WAIT_S // LOCK_POLL_S):
+            with suppress(LockedError):
+                return self._output(arguments)
+            if attempt == 1:
+                self.warn(f"another process has locked the repository: waiting for up to {LOCK_WAIT_S} s")
+            if attempt:
+                time.sleep(LOCK_POLL_S)
+            self._output(("unlock",))  # removes only the locks of processes that are gone
+        return self._output(arguments)
+
+    def _output(self, arguments: Sequence[str], source: IO[bytes] | None = None) -> bytes:
+        with self._process(arguments, source) as (_, output):
+            return output.read()
+
+    def snapshots(self, tag: str) -> list[dict[str, Any]]:
+        """The restic snapshots with this tag."""
+        tag = f"{tag},{self.scope}" if self.scope else tag
+        return json.loads(self.run("snapshots", "--no-lock", "--json", "--tag", tag)) or []
+
+    def sizes(self, tag: str) -> dict[str, int]:
+        """The number of bytes in each restic snapshot with this tag, by the snapshot's ID."""
+        results = json.loads(self.run("find", "--no-lock", "--json", "--tag", tag, "*"))
+        return {result["snapshot"]: sum(file.get("size", 0) for file in result["matches"]) for result in results}
+
+    @contextmanager
+    def upload(self, file: str, host: str, tags: Sequence[str], *, atomic: bool = False) -> Iterator[Upload]:
+        """Store one file as a restic snapshot.
+
+        If this process is killed, restic sees the end of its input and stores a truncated file. `atomic` prevents that:
+        the file is buffered in memory, and restic starts when it is complete.
+        """
+        tagged = [f"--tag={tag}" for tag in (*tags, self.scope) if tag]
+        arguments = ("backup", "--json", "--quiet", "--stdin", f"--stdin-filename={file}", f"--host={host}", *tagged)
+        if atomic:
+            with _anonymous_file() as buffer:
+                yield (upload := Upload(buffer))
+                buffer.flush()
+                buffer.seek(0)
+                report = self._output(arguments, buffer)
+        else:
+            with self._process(arguments) as (stream, output):
+                yield (upload := Upload(stream))
+                stream.close()
+                report = output.read()
+        messages = [json.loads(line) for line in report.splitlines() if line.startswith(b"{")]
+        summary = next((message for message in messages if message.get("message_type") == "summary"), None)
+        if summary is None:
+            raise ResticError(f"restic did not confirm that it stored {file}")
+        upload.snapshot, upload.added = summary["snapshot_id"], summary["data_added"]
+
+    @contextmanager
+    def download(self, snapshot: str, file: str) -> Iterator[IO[bytes]]:
+        """A stored file, to be read to its end."""
+        with self._process(("dump", "--no-lock", snapshot, f"/{file}")) as (_, output):
+            yield output
+
+    @contextmanager
+    def _process(
+        self, arguments: Sequence[str], source: IO[bytes] | None = None
+    ) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+        """Yields restic's standard input, which is `source` or a pipe, and its output. Raises ResticError if it fails."""
+        environment = {name: value for name, value in os.environ.items() if name not in IGNORED_VARIABLES}
+        environment["RESTIC_REPOSITORY"] = self.repository
+        if self.password_file is not None:
+            environment = {name: value for name, value in environment.items() if name not in PASSWORD_VARIABLES}
+            environment["RESTIC_PASSWORD_FILE"] = str(self.password_file)
+        pipe = subprocess.PIPE
+        process = subprocess.Popen(
+            ("restic", *self.flags, *arguments), stdin=source or pipe, stdout=pipe, stderr=pipe, env=environment
+        )
+        stdin = source or process.stdin
+        assert stdin is not None
+        assert process.stdout is not None
+        messages: deque[str] = deque(maxlen=ERROR_LINES)
+        reader = threading.Thread(target=self._read_messages, args=(process.stderr, messages), daemon=True)
+        reader.start()
+        try:
+            yield stdin, process.stdout
+        except BrokenPipeError:  # restic has exited, and its own message says why
+            if not process.wait():
+                raise
+        except BaseException:
+            _interrupt(process)
+            raise
+        finally:
+            with suppress(OSError):
+                stdin.close()
+            process.stdout.close()
+            process.wait()
+            reader.join(STOP_S)
+            if "--no-lock" not in arguments:
+                self._return_files_to_owner()
+        if process.returncode:
+            reason = " ".join(map(_plain, messages)) or f"exit code {process.returncode}"
+            raise self._error(arguments[0], reason)
+
+    def _return_files_to_owner(self) -> None:
+        try:
+            ownership.return_to_owner(Path(self.repository.removeprefix("local:")))
+        except OSError as error:
+            self.warn(
+                f"new files in {self.display_name} may still belong to root ({error.strerror}). Give them to the "
+                "repository's owner with `chown -R`"
+            )
+
+    def _error(self, command: str, reason: str) -> ResticError:
+        if NO_KEY in reason:
+            return ResticError(
+                f"wrong password for the repository {self.display_name}: give the password that it was created with, "
+                "in --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD"
+            )
+        if NO_REPOSITORY.search(reason):
+            return ResticError(
+                f"there is no backup repository at {self.display_name}: check --repo or RESTIC_REPOSITORY, or make "
+                "the first backup with `steer backup create`"
+            )
+        failure = f"restic {command} failed on {self.display_name}: {reason}"
+        if LOCKED in reason:
+            return LockedError(
+                f"{failure}. Repeat the command when that process has finished. If it was killed on another machine, "
+                "its lock expires after 30 minutes"
+            )
+        if NO_SPACE.search(reason):
+            return NoSpaceError(
+                f"{failure}. Add space there, or delete old backups with `steer backup prune --keep N`, which needs a "
+                "few megabytes itself. Never delete files inside the repository"
+            )
+        return ResticError(failure)
+
+    def _read_messages(self, stream: IO[bytes], messages: deque[str]) -> None:
+        with stream:
+            for raw_line in stream:
+                line = raw_line.decode(errors="replace").strip()
+                if "retrying" in line:
+                    self.warn(f"restic: {line}")
+                elif line and not STACK_FRAME.match(line):
+                    messages.append(line)
+
+
+def _anonymous_file() -> IO[bytes]:
+    """A file that a child process can inherit. On Linux it is in memory, which keeps private keys off the disk."""
+    return os.fdopen(os.memfd_create("backup"), "w+b") if hasattr(os, "memfd_create") else tempfile.TemporaryFile()
+
+
+def _plain(line: str) -> str:
+    """Newer versions of restic print errors as JSON."""
+    with suppress(ValueError, KeyError, TypeError):
+        line = " ".join(json.loads(line)["message"].split())
+    return line.removeprefix("Fatal: ")
+
+
+def _interrupt(process: subprocess.Popen[bytes]) -> None:
+    """Stop restic before its input closes, or it would store the truncated file."""
+    if sys.platform == "win32":
+        process.terminate()
+        return
+    process.send_signal(signal.SIGINT)
+    try:
+        process.wait(STOP_S)
+    except subprocess.TimeoutExpired:
+        process.kill()

@@ -1,0 +1,385 @@
+"""Restores the control plane's files, all images and volumes, one namespace, or one claim.
+
+Objects and images that exist are never changed. Volume data that exists is replaced only with `overwrite`. So every
+restore can be repeated, and then continues where it failed.
+
+What a partial backup failed to save is restored from the newest older backup that has it, unless the user named the
+backup or asked to overwrite data. Otherwise it is a failure.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import difflib
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path, PurePosixPath
+from typing import Any, Final
+
+import msgspec
+
+from steersman._files import open_atomically
+from steersman.errors import ApiError
+from steersman_cli.backup import catalog, images
+from steersman_cli.backup.catalog import Backup, Omission, SavedVolume
+from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.copies import NamespaceCopy
+from steersman_cli.backup.restic import BackupError
+from steersman_cli.backup.selection import NO_DATA_YET, label, of_kind
+from steersman_cli.backup.writer import ObjectWriter
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.volumes import recovery, replacement
+from steersman_cli.volumes.listing import MISSING, compare, list_trash
+from steersman_cli.volumes.placement import is_provisioned
+from steersman_cli.volumes.recovery import VOLUMES, VolumeError
+from steersman_cli.volumes.transfer import DataExistsError
+from steersman_common import savedobjects as objects
+from steersman_common.images import namespaces
+from steersman_common.images.reference import Reference
+from steersman_common.mergepatch import merge_patch
+from steersman_common.trash import TRASHED
+
+Document = dict[str, Any]
+
+CLAIM_KIND: Final = "PersistentVolumeClaim"
+UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # in a manifest's failures
+MAX_NAMES: Final = 20  # in an error message
+
+
+class UnsavedError(BackupError):
+    """The backup failed to save a volume, and no other backup is used for it."""
+
+
+class Outcome(msgspec.Struct):
+    """What a restore did. `unchanged` already existed."""
+
+    backup: str
+    restored: list[str] = []
+    unchanged: list[str] = []
+    failed: list[Omission] = []
+
+
+def control_plane(backup: Backup, directory: Path) -> Outcome:
+    """Write the snapshot and the keys to a directory, from which a control plane can be started.
+
+    The snapshot is written last, so no control plane can start from an incomplete directory.
+    """
+    keys = [name for name in backup.files if PurePosixPath(name).parent.parts == (catalog.PKI,)]
+    files = {directory / name: backup.files[name] for name in (*keys, catalog.STATE) if name in backup.files}
+    temporary = directory / ".incomplete"
+    for path in directory.rglob("*"):
+        is_restored = path in files and path.read_bytes() == files[path]
+        if not is_restored and path not in (temporary, directory / catalog.PKI):
+            raise BackupError(f"{directory} is not empty: name a new directory")
+    (directory / catalog.PKI).mkdir(parents=True, mode=0o700, exist_ok=True)
+    for path, content in files.items():
+        with open_atomically(path, 0o600, durable=True, temporary=temporary) as file:
+            file.write(content)
+    outcome = Outcome(backup.manifest.id, restored=list(map(str, files)))
+    if catalog.STATE not in backup.files:
+        outcome.failed.append(Omission(catalog.STATE, "this cluster's state was in etcd: restore it with etcdutl"))
+    return outcome
+
+
+class Restorer:
+    """Restores into a running cluster. Its methods raise ApiError and BackupError."""
+
+    def __init__(self, volumes: VolumeRestorer, registry: ClusterRegistry) -> None:
+        self._volumes = volumes
+        self._client, self._backup, self._progress = volumes.client, volumes.backup, volumes.progress
+        self._registry = registry
+        self._objects = self._backup.objects
+        self._outcome = Outcome(self._backup.manifest.id)
+        self._writer = ObjectWriter(self._client, self._progress.warn)
+
+    @contextmanager
+    def _attempt(self, what: str) -> Iterator[None]:
+        """Record a failure of the block, and continue."""
+        try:
+            yield
+        except DataExistsError:
+            self._outcome.unchanged.append(f"data of {what}")
+        except (ApiError, BackupError, VolumeError, OSError) as error:
+            self._outcome.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
+
+    def _restore_images(self, target: Callable[[Reference], Reference | None]) -> None:
+        with self._attempt("the images"):
+            for name in images.restore(self._registry, self._backup, target, self._progress):
+                self._outcome.restored.append(f"image {name}")
+
+    async def _source(self, volume: str, what: str) -> tuple[VolumeRestorer, SavedVolume] | None:
+        """Where a volume's data is. None if the backup was not meant to have it. Raises BackupError."""
+        manifest = self._backup.manifest
+        if saved := manifest.volume(volume):
+            return self._volumes, saved
+        failure = next((entry for entry in manifest.failed if entry.what == what), None)
+        if failure is None:
+            return None
+        candidates = (backup for backup in self._backup.older(f"{volume}.tar") if backup.manifest.volume(volume))
+        older = await asyncio.to_thread(next, candidates, None)
+        problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
+        if older is None or (saved := older.manifest.volume(volume)) is None:
+            raise UnsavedError(f"{problem}, and no older backup has its data")
+        if not self._backup.is_default or self._volumes.overwrite:
+            flag = f"--claim {saved.claim}" if saved.claim else "--all"
+            raise UnsavedError(f"{problem}. An older backup has it: steer backup restore {older.manifest.id} {flag}")
+        self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
+        return replace(self._volumes, backup=older), saved
+
+    async def everything(self) -> Outcome:
+        """Restore the images, and the data of all PersistentVolumes that exist in the cluster."""
+        await replacement.resume(self._client, lambda _volume: True)
+        current = {document["metadata"]["name"]: document for document in (await self._client.list(VOLUMES)).items}
+        manifest = self._backup.manifest
+        # The images of a deleted namespace stay out, also if another namespace has its name now.
+        live = {document["metadata"]["uid"] for document in (await self._client.list("namespaces")).items}
+        saved_namespaces = [document["metadata"] for document in of_kind(self._objects, "Namespace")]
+        owners = {"", *(metadata["name"] for metadata in saved_namespaces if metadata.get("uid") in live)}
+        await asyncio.to_thread(
+            self._restore_images, lambda image: image if namespaces.namespace_of(image) in owners else None
+        )
+        for saved in manifest.volumes:
+            if saved.name not in current:
+                advice = "restore the control plane first, or use --namespace or --claim"
+                reason = f"the cluster has no PersistentVolume {saved.name}: {advice}"
+                self._outcome.failed.append(Omission(label(saved.name, saved.claim), reason))
+        for volume in compare(filter(is_provisioned, current.values()), (await self._client.list("nodes")).items, {}):
+            what = label(volume.name, volume.claim)
+            with self._attempt(what):
+                if source := await self._source(volume.name, what):
+                    volumes, saved = source
+                    node = await volumes.into_volume(saved, volume.document)
+                    self._outcome.restored.append(f"data of {what} on {node}")
+                elif volume.status == MISSING:
+                    advice = f"`steer volume accept-loss {volume.name}` continues with an empty volume"
+                    if all(entry.what != what for entry in manifest.skipped):
+                        raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
+                    self._progress.warn(f"the data of {what} is missing, and was left out of the backup. {advice}")
+        return self._outcome
+
+    async def claim(self, namespace: str, name: str, into: str) -> Outcome:
+        """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
+        key, manifest = f"{namespace}/{name}", self._backup.manifest
+        await self._warn_of_newer_data(namespace, name)
+        document = self._saved_claims(namespace).get(name)
+        source = await self._claim_source(document) if document else None
+        if document is None or source is None:
+            reason = next((f" ({entry.reason})" for entry in manifest.skipped if entry.what == label("", key)), "")
+            claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
+            raise BackupError(
+                f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
+                f"{self._other_backup(key)}"
+            )
+        into_namespace, _, into_name = (into or name).rpartition("/")
+        into_namespace = into_namespace or namespace
+        if (into_namespace, into_name) != (namespace, name):
+            # With the original's labels and annotations, its tools would use or delete the copy.
+            document = document | {"metadata": {"name": into_name, "namespace": into_namespace, "uid": ""}}
+        what, (volumes, saved) = f"claim {into_namespace}/{into_name}", source
+        await self._create_claim(document, volumes, saved)
+        await self._writer.finish(document, _by_uid(objects.restorable(self._objects, namespace)))
+        try:
+            node = await volumes.into_claim(saved, into_namespace, into_name)
+        except DataExistsError as error:
+            raise BackupError(
+                f"{what} was not restored: {error}. Restore into a new claim with --into NAME, or stop its pods and "
+                "replace the data with --overwrite"
+            ) from None
+        self._outcome.restored.append(f"data of {what} on {node}")
+        return self._outcome
+
+    async def _warn_of_newer_data(self, namespace: str, claim: str = "") -> None:
+        """Name the trashed volumes of a namespace, or of one claim, that were deleted after the backup."""
+        with suppress(ApiError):  # a restore needs no access to the trash
+            for volume in await list_trash(self._client, namespace):
+                name, details = claim or volume.claim.rpartition("/")[2], volume.to_dict()
+                is_newer = details["deleted"] >= self._backup.manifest.time
+                if is_newer and (volume.claim, volume.status) == (f"{namespace}/{name}", TRASHED):
+                    self._progress.warn(
+                        f"the trash has newer data of claim {volume.claim} than this backup (deleted at "
+                        f"{details['deleted']}, expires at {details['expires']}). To get it in a second claim, run "
+                        f"`steer volume restore {volume.name} --claim {name}-newer -n {namespace}`"
+                    )
+
+    async def _claim_source(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
+        volume = claim["spec"].get("volumeName")
+        return await self._source(volume, _claim_label(claim)) if volume else None
+
+    async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
+        if (current := await self._writer.current(claim)) is None:
+            await self._writer.create(merge_patch(claim, await volumes.reservation(saved)))
+        elif current["metadata"].get("deletionTimestamp"):
+            raise BackupError(
+                f"the claim {claim['metadata']['name']} is being deleted: wait until it is gone, or use --into"
+            )
+
+    def _other_backup(self, claim: str) -> str:
+        restic = self._backup.restic
+        having = {tag for snapshot in restic.snapshots(f"claim={claim}") for tag in snapshot["tags"]}
+        candidates = [
+            backup.id
+            for backup in catalog.summaries(restic.snapshots(catalog.TAG))
+            if f"backup={backup.id}" in having and backup.cluster == self._backup.manifest.cluster
+        ]
+        if not candidates:
+            return ""
+        return f". The newest backup with that claim is {candidates[-1]}: steer backup restore {candidates[-1]} --claim {claim}"
+
+    def _older_backups(self) -> str:
+        manifest = self._backup.manifest
+        backups = catalog.summaries(self._backup.restic.snapshots(catalog.TAG))
+        if any(backup.cluster == manifest.cluster and backup.time < manifest.time for backup in backups):
+            return ". If the namespace was deleted before this backup, choose an older one from `steer backup list`"
+        return ""
+
+    def _saved_claims(self, namespace: str) -> dict[str, Document]:
+        claims = of_kind(self._objects, CLAIM_KIND)
+        return {claim["metadata"]["name"]: claim for claim in claims if claim["metadata"]["namespace"] == namespace}
+
+    async def namespace(self, name: str, into: str) -> Outcome:
+        """Restore a namespace's images, then its claims with their data, then its other objects."""
+        await self._warn_of_newer_data(name)
+        saved = next((d for d in of_kind(self._objects, "Namespace") if d["metadata"]["name"] == name), None)
+        if saved is None:
+            names = _names([document["metadata"]["name"] for document in of_kind(self._objects, "Namespace")], name)
+            raise BackupError(
+                f'backup {self._backup.manifest.id} has no namespace "{name}". Namespaces in this backup: {names}'
+                f"{self._older_backups()}"
+            )
+        into = into or name
+        existing = await recovery.get_or_none(self._client, "namespaces", into)
+        if existing is not None and existing["metadata"].get("deletionTimestamp"):
+            raise BackupError(f"the namespace {into} is being deleted: wait until it is gone, or use --into")
+        documents = objects.restorable(self._objects, name)
+        prerequisites = objects.prerequisites(self._objects, documents)
+        cluster_wide = [document for document in self._objects if "namespace" not in document["metadata"]]
+        namespace, *documents = (
+            [saved, *documents] if into == name else await self._copies([saved, *documents], name, into, cluster_wide)
+        )
+        await self._restore_objects([namespace, *prerequisites], {})
+        used_images = objects.image_names(documents)
+
+        def image_target(image: Reference) -> Reference | None:
+            if namespaces.namespace_of(image) == name:
+                return namespaces.qualified(namespaces.unqualified(image), into)
+            return image if str(image) in used_images and not namespaces.namespace_of(image) else None
+
+        if await self._writer.current(namespace) is None:
+            return self._outcome
+        await asyncio.to_thread(self._restore_images, image_target)
+        originals = self._saved_claims(name)
+        ready = [
+            await self._claim_of_namespace(claim, originals[claim["metadata"]["name"]])
+            for claim in of_kind(documents, CLAIM_KIND)
+        ]
+        if not all(ready):
+            reason = "pods could start without their data; fix the failures above and repeat the command"
+            self._outcome.failed.append(Omission("the namespace's other objects", reason))
+            return self._outcome
+        self._progress.begin(f"restoring the objects of namespace {into}")
+        # A cluster-wide owner, and the external resources that a status names, belong to the original.
+        owners = _by_uid([*documents, *cluster_wide] if into == name else documents)
+        await self._restore_objects(documents, owners, with_status=into == name)
+        for document in objects.cluster_wide_dependencies(self._objects, name) if into == name else ():
+            if await self._writer.current(document) is None:
+                self._progress.warn(
+                    f"{objects.display_name(document)} is cluster-wide, so it is not restored. The application may need it"
+                )
+        self._outcome.failed += [
+            Omission(entry.what, f"the backup failed to save them ({entry.reason}): also restore an older backup")
+            for entry in self._backup.manifest.failed
+            if UNSAVED_KIND.fullmatch(entry.what)
+        ]
+        return self._outcome
+
+    async def _copies(
+        self, documents: Sequence[Document], name: str, into: str, cluster_wide: Sequence[Document]
+    ) -> list[Document]:
+        served = {
+            (kind.api_version.rpartition("/")[0], kind.kind)
+            for kind in await self._client.kinds()
+            if not kind.namespaced
+        }
+        copy, copies = (
+            NamespaceCopy(name, into, self._objects, served | set(map(objects.group_and_kind, cluster_wide))),
+            [],
+        )
+        for document in documents:
+            with self._attempt(objects.display_name(document)):
+                copies.append(copy.convert(document))
+        for warning in dict.fromkeys(copy.warnings):
+            self._progress.warn(f"in the copy, {warning}")
+        return copies
+
+    async def _claim_of_namespace(self, claim: Document, original: Document) -> bool:
+        """Restore a claim and its data. Returns whether pods may start."""
+        what, failures = _claim_label(claim), len(self._outcome.failed)
+        with self._attempt(what):
+            try:
+                await self._fill_claim(claim, original)
+            except UnsavedError as error:
+                if await self._writer.current(claim) is None:
+                    raise BackupError(f"{error}. To continue without the data, create the claim yourself") from None
+                self._outcome.failed.append(Omission(what, str(error)))
+                return True
+        return len(self._outcome.failed) == failures
+
+    async def _fill_claim(self, claim: Document, original: Document) -> None:
+        namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
+        if source := await self._claim_source(original):
+            volumes, saved = source
+            await self._create_claim(claim, volumes, saved)
+            node = await volumes.into_claim(saved, namespace, name)
+            self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")
+        elif Omission(_claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped:
+            await self._writer.create(merge_patch(claim, {"spec": {"volumeName": None}}))
+        elif await self._writer.create(claim) and original["spec"].get("volumeName"):
+            volume = claim["spec"].get("volumeName")
+            pending = (
+                f"It stays Pending until the volume {volume} is available. To start with an empty volume, recreate the "
+                "claim without volumeName"
+            )
+            self._progress.warn(
+                f"the backup has no data of claim {namespace}/{name}. {pending if volume else 'It starts empty'}"
+            )
+
+    async def _restore_objects(
+        self, documents: Sequence[Document], owners: dict[str, Document], *, with_status: bool = False
+    ) -> None:
+        """Create the objects that do not exist. `with_status`: custom resources get their saved status."""
+        has_status = {
+            (kind.api_version, kind.kind) for kind in await self._client.kinds() if "status" in kind.subresources
+        }
+        failed = set(_by_uid(documents))
+        for document in documents:
+            with self._attempt(what := objects.display_name(document)):
+                if not await self._writer.is_superseded(document, owners):
+                    status = (
+                        with_status
+                        and not objects.core_kind(document)
+                        and (document["apiVersion"], document["kind"]) in has_status
+                    )
+                    created = await self._writer.create(document, with_status=status)
+                    (self._outcome.restored if created else self._outcome.unchanged).append(what)
+                failed.discard(document["metadata"]["uid"])
+        for document in documents:
+            if failed.isdisjoint({document["metadata"]["uid"], *objects.owner_uids(document)}):
+                with self._attempt(objects.display_name(document)):
+                    await self._writer.finish(document, owners)
+
+
+def _claim_label(claim: Document) -> str:
+    return label("", f"{claim['metadata']['namespace']}/{claim['metadata']['name']}")
+
+
+def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:
+    return {document["metadata"]["uid"]: document for document in documents}
+
+
+def _names(names: Sequence[str], wanted: str) -> str:
+    """Names for an error message. If there are too many, those that are most similar to the wanted name."""
+    shown = sorted(difflib.get_close_matches(wanted, names, MAX_NAMES, cutoff=0))
+    more = f" and {len(names) - len(shown)} more" if len(names) > len(shown) else ""
+    return (", ".join(shown) or "none") + more

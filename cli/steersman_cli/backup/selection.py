@@ -1,0 +1,122 @@
+"""Decides which volumes a backup saves, which of them are copied together, and which it has to leave out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from steersman.types import Node, Pod
+from steersman_cli.backup.catalog import Omission
+from steersman_cli.volumes.listing import MISSING, Volume, at_risk, compare
+from steersman_cli.volumes.placement import is_provisioned
+from steersman_common import localvolumes as local
+from steersman_common.references import claim_names
+
+Document = dict[str, Any]
+
+OPT_OUT: Final = "steersman.io/backup"  # annotation of a claim: "false" leaves its data out
+NO_DATA_YET: Final = "it has no data yet"  # why a manifest skips a volume that was never mounted
+
+
+@dataclass(slots=True)
+class Group:
+    """Volumes that are copied at the same moment, because the same pods use them."""
+
+    node: str
+    volumes: list[Volume]
+    pods: list[Pod]
+
+
+@dataclass(slots=True)
+class Selection:
+    """The plan for the volumes of a backup."""
+
+    groups: list[Group] = field(default_factory=list)
+    skipped: list[Omission] = field(default_factory=list)
+    failed: list[Omission] = field(default_factory=list)
+
+
+def of_kind(objects: Sequence[Document], kind: str) -> list[Document]:
+    """The objects of a kind of the core API group."""
+    return [document for document in objects if (document["apiVersion"], document["kind"]) == ("v1", kind)]
+
+
+def label(name: str, claim: str) -> str:
+    """How messages name a volume."""
+    return f"claim {claim}" if claim else f"volume {name}"
+
+
+def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selection:
+    """Plan the backup of the volumes among a cluster's objects, or only of one namespace's."""
+    documents, node_documents = of_kind(objects, "PersistentVolume"), of_kind(objects, "Node")
+    ready = sorted(node.name for node in map(Node.from_dict, node_documents) if node.ready)
+    pods = [pod for pod in map(Pod.from_dict, of_kind(objects, "Pod")) if pod.spec.node_name and not pod.finished]
+    users: dict[str, list[Pod]] = {}
+    for pod in pods:
+        for name in claim_names(pod):
+            users.setdefault(f"{pod.namespace}/{name}", []).append(pod)
+    opted_out = {
+        f"{claim['metadata']['namespace']}/{claim['metadata']['name']}"
+        for claim in of_kind(objects, "PersistentVolumeClaim")
+        if claim["metadata"].get("annotations", {}).get(OPT_OUT) == "false"
+    }
+    selection = Selection(skipped=[*_foreign_volumes(documents), *dict.fromkeys(_inline_volumes(pods))])
+    for volume in compare(list(filter(is_provisioned, documents)), node_documents, {}):
+        what, node = label(volume.name, volume.claim), volume.node or next(iter(ready), "")
+        if namespace and not volume.claim.startswith(f"{namespace}/"):
+            continue
+        if volume.claim in opted_out:
+            selection.skipped.append(Omission(what, f'it has the annotation {OPT_OUT}: "false"'))
+        elif volume.status == MISSING:
+            selection.failed.append(Omission(what, "its data is missing; see `steer volume list`"))
+        elif not at_risk([volume]):
+            continue  # it is being deleted
+        elif node not in ready:
+            selection.failed.append(Omission(what, f"{node} is not Ready" if node else "no node is Ready"))
+        else:
+            _add(selection.groups, Group(node, [volume], list(users.get(volume.claim, ()))))
+    return selection
+
+
+def _stands_alone(volume: Volume) -> bool:
+    """A shared volume cannot be frozen, and a new one may have no data. Neither may spoil the copy of other volumes."""
+    return not volume.node or local.LAYOUT not in volume.document["metadata"]["annotations"]
+
+
+def _add(groups: list[Group], new: Group) -> None:
+    """Add a group, merged with those that have a pod in common with it."""
+    uids = {pod.uid for pod in new.pods}
+    for other in [] if _stands_alone(new.volumes[0]) else list(groups):
+        if (
+            other.node == new.node
+            and not _stands_alone(other.volumes[0])
+            and any(pod.uid in uids for pod in other.pods)
+        ):
+            groups.remove(other)
+            new.volumes[:0] = other.volumes
+            new.pods += [pod for pod in other.pods if pod.uid not in uids]
+    groups.append(new)
+
+
+def _foreign_volumes(documents: Sequence[Document]) -> Iterator[Omission]:
+    for document in documents:
+        if not is_provisioned(document):
+            spec = document["spec"]
+            claim = f"{spec['claimRef']['namespace']}/{spec['claimRef']['name']}" if "claimRef" in spec else ""
+            source = next((source for source in ("hostPath", "local", "nfs") if source in spec), "non-local")
+            kind = f"a volume of the CSI driver {spec['csi']['driver']}" if "csi" in spec else f"a {source} volume"
+            yield Omission(
+                label(document["metadata"]["name"], claim), f"it is {kind} that the cluster did not provision"
+            )
+
+
+def _inline_volumes(pods: Sequence[Pod]) -> Iterator[Omission]:
+    """The volumes outside the cluster that pods name directly and can write to."""
+    for pod in pods:
+        containers = (*pod.spec.init_containers, *pod.spec.containers)
+        written = {mount.name for container in containers for mount in container.volume_mounts if not mount.read_only}
+        for volume in pod.spec.volumes:
+            if volume.name in written and (volume.host_path or volume.nfs):
+                what = f"hostPath {volume.host_path.path}" if volume.host_path else f"NFS volume {volume.name}"
+                yield Omission(f"{what} in namespace {pod.namespace}", "only the data of claims is backed up")

@@ -1,0 +1,175 @@
+"""Creates saved objects again, with the owners, field managers and status that their tools rely on.
+
+Dependents are created before their owners, so that an operator finds its Secrets instead of generating new ones. Owner
+references can therefore only be added in a second pass. Between the passes, an object's fields belong to
+`FIELD_MANAGER`. That is how a repeated restore tells its own unfinished objects from those that it must not change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman_cli.backup import helm
+from steersman_cli.backup.restic import BackupError
+from steersman_cli.volumes import recovery
+from steersman_common import savedobjects as objects
+
+Document = dict[str, Any]
+
+FIELD_MANAGER: Final = "steer-restore"
+ACCOUNT_FIELDS: Final = ("imagePullSecrets", "secrets", "automountServiceAccountToken")
+
+
+class ObjectWriter:
+    """Writes saved objects, whose metadata names the namespace to write to. Raises ApiError, BackupError, VolumeError."""
+
+    def __init__(self, client: AsyncClient, warn: Callable[[str], None]) -> None:
+        self._client = AsyncClient(client.transport, field_manager=FIELD_MANAGER)
+        self._warn = warn
+
+    async def current(self, saved: Document) -> Document | None:
+        """The object that has a saved object's name now."""
+        metadata = saved["metadata"]
+        return await recovery.get_or_none(self._client, _type(saved), metadata["name"], metadata.get("namespace", ""))
+
+    async def _patch(self, current: Document, patch: Document, subresource: str = "") -> Document:
+        metadata = current["metadata"]
+        patch = patch | {"metadata": {**patch.get("metadata", {}), "uid": metadata["uid"]}}
+        patched: Document = await self._client.patch(
+            _type(current), metadata["name"], patch, metadata.get("namespace", ""), subresource=subresource
+        )
+        return patched
+
+    async def create(self, saved: Document, *, with_status: bool = False) -> bool:
+        """The first pass: create an object unless it exists. Returns whether a restore, and nobody else, created it."""
+        current, created = await self.current(saved), False
+        if current is None:
+            try:
+                current, created = await self._create_new(objects.first_version(saved)), True
+            except ApiError as error:
+                if error.reason != "AlreadyExists" or (current := await self.current(saved)) is None:
+                    raise
+        if current["metadata"].get("deletionTimestamp"):
+            raise BackupError("it is being deleted: wait until it is gone, or use --into")
+        if (
+            _is_blank_default_account(current)
+            and not _is_blank_default_account(saved)
+            and not _is_original(current, saved)
+        ):
+            current = await self._patch(current, objects.first_version(saved))
+        if not (created or FIELD_MANAGER in _managers(current)):
+            return False
+        if objects.is_finished_job(saved):  # members of version 0.3.0 cannot create a Job that is already finished
+            if not objects.is_finished_job(current):
+                await self._patch(current, {"status": saved["status"]}, "status")
+        elif with_status and saved.get("status") and (created or not _managers(current, "status")):
+            await self._patch(
+                current, {"status": objects.status_at(saved, current["metadata"]["generation"])}, "status"
+            )
+        if objects.core_kind(saved) == "CustomResourceDefinition":
+            await self._wait_until_served(saved["metadata"]["name"])
+        return True
+
+    async def _create_new(self, document: Document) -> Document:
+        created: Document
+        try:
+            created = await self._client.create(document)
+        except ApiError as error:
+            if error.reason != "Invalid" or objects.core_kind(document) != "Service":
+                raise
+            ports = "nodeport" in error.message.lower()
+            reduced = objects.without_addresses(document, cluster_ip=not ports, node_ports=ports)
+            if reduced == document:
+                raise
+            created = await self._create_new(reduced)
+            change = "new node ports" if ports else "a new cluster IP"
+            self._warn(f"{objects.display_name(document)} has {change}: {error.message}")
+        return created
+
+    async def _wait_until_served(self, name: str) -> None:
+        async def is_served() -> bool:
+            kinds = await self._client.kinds()
+            return any(f"{kind.plural}.{kind.api_version.partition('/')[0]}" == name for kind in kinds)
+
+        await recovery.until(is_served, f"the CustomResourceDefinition {name} is not established")
+
+    async def finish(self, saved: Document, owners: Mapping[str, Document]) -> None:
+        """The second pass: give an unfinished object its owners and field managers. `owners` are saved objects by UID."""
+
+        async def attempt() -> bool:
+            try:
+                await self._finish(saved, owners)
+            except ApiError as error:
+                if error.reason not in ("Conflict", "NotFound"):  # a controller has changed or deleted the object
+                    raise
+                return False
+            return True
+
+        await recovery.until(attempt, f"{objects.display_name(saved)} is still being changed by others")
+
+    async def _finish(self, saved: Document, owners: Mapping[str, Document]) -> None:
+        current = await self.current(saved)
+        if current is None or _is_original(current, saved):
+            return
+        if FIELD_MANAGER not in (_managers(current) or [FIELD_MANAGER]):  # an object without fields has no manager
+            return
+        references, new_uids = list(current["metadata"].get("ownerReferences", ())), {}
+        for reference in saved["metadata"].get("ownerReferences", ()):
+            owner = await self.current(owners[reference["uid"]]) if reference["uid"] in owners else None
+            if owner is None or owner["metadata"].get("deletionTimestamp"):
+                continue  # the garbage collector would delete the object
+            uid = new_uids[reference["uid"]] = owner["metadata"]["uid"]
+            if not any(
+                other["uid"] == uid or (other.get("controller") and reference.get("controller")) for other in references
+            ):
+                references.append(reference | {"uid": uid})
+        if references != current["metadata"].get("ownerReferences", []):
+            current = await self._set_metadata(current, ownerReferences=references)
+        if objects.is_finished_job(saved) and objects.is_finished_job(current):
+            current = await self._patch(current, {"spec": {"suspend": saved["spec"].get("suspend", False)}})
+        entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
+        entries = [entry for entry in entries if entry.get("manager") != FIELD_MANAGER]
+        await self._set_metadata(current, managedFields=entries or [{}])
+
+    async def _set_metadata(self, current: Document, **fields: Any) -> Document:
+        return await self._patch(
+            current, {"metadata": {**fields, "resourceVersion": current["metadata"]["resourceVersion"]}}
+        )
+
+    async def is_superseded(self, saved: Document, others: Mapping[str, Document]) -> bool:
+        """Whether an object is a revision of a workload or a Helm release that has its own history in the cluster."""
+        if objects.is_history(saved):
+            owner = others.get(objects.controller_of(saved)["uid"])
+            return owner is None or await self.current(owner) is not None
+        if release := helm.release_name(saved):
+            records = await self._client.list(
+                _type(saved), saved["metadata"]["namespace"], labels=f"owner=helm,name={release}"
+            )
+            revisions = [other["data"] for other in others.values() if helm.release_name(other) == release]
+            return any(record.get("data") not in revisions for record in records.items)
+        return False
+
+
+def _type(document: Document) -> str:
+    return f"{document['apiVersion']}/{document['kind']}"
+
+
+def _managers(current: Document, subresource: str = "") -> list[str]:
+    entries = current["metadata"].get("managedFields", ())
+    return [entry.get("manager", "") for entry in entries if entry.get("subresource", "") == subresource]
+
+
+def _is_original(current: Document, saved: Document) -> bool:
+    return bool(current["metadata"]["uid"] == saved["metadata"]["uid"])
+
+
+def _is_blank_default_account(document: Document) -> bool:
+    """Whether this is the ServiceAccount that every new namespace gets, without any settings."""
+    metadata = document["metadata"]
+    has_settings = (
+        any(key in document for key in ACCOUNT_FIELDS) or metadata.get("labels") or metadata.get("annotations")
+    )
+    return (objects.core_kind(document), metadata["name"]) == ("ServiceAccount", "default") and not has_settings

@@ -1,0 +1,1 @@
+"""The commands of `steer`, by subject. `steersman_cli.main` lists them."""

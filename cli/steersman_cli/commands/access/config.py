@@ -1,0 +1,114 @@
+"""`config`: select the default cluster and namespace.
+
+A context is a cluster of `steer`'s own configuration file (`steersman.config`). kubectl's is written by `steer
+kubeconfig`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import click
+
+from steersman import config as configuration
+from steersman_cli.formats.documents import yaml_text
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.output import print_line, print_rows
+from steersman_cli.framework.session import Session
+
+
+@click.group(cls=LazyGroup)
+def config() -> None:
+    """View the client configuration, and select the default cluster and namespace.
+
+    \b
+    Examples:
+      steer config get-contexts
+      steer config use-context production
+    """
+
+
+@config.command()
+@click.pass_obj
+def view(session: Session) -> None:
+    """Print the configuration file.
+
+    Keys and certificates are separate files and are not printed.
+
+    \b
+    Examples:
+      steer config view
+    """
+    click.echo(yaml_text(configuration.read(session.config or configuration.default_path())), nl=False)
+
+
+@config.command()
+@click.pass_obj
+def current_context(session: Session) -> None:
+    """Print the name of the current context.
+
+    \b
+    Examples:
+      steer config current-context
+    """
+    click.echo(configuration.load(session.config).name)
+
+
+@config.command()
+@click.option("-o", "--output", type=click.Choice(["name"]), help="Output format.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@click.pass_obj
+def get_contexts(session: Session, output: str | None, no_headers: bool) -> None:
+    """List the contexts. Each context is a configured cluster.
+
+    \b
+    Examples:
+      steer config get-contexts
+    """
+    document = configuration.read(session.config or configuration.default_path())
+    if output:
+        for name in sorted(document["clusters"]):
+            click.echo(name)
+        return
+    rows = [] if no_headers else [["CURRENT", "NAME", "MEMBERS", "NAMESPACE"]]
+    for name in sorted(document["clusters"]):
+        found = configuration.load(session.config, name)
+        mark = "*" if name == document.get("current") else ""
+        rows.append([mark, name, ",".join(found.members), found.namespace])
+    print_rows(rows)
+
+
+@config.command()
+@click.argument("name")
+@click.pass_obj
+def use_context(session: Session, name: str) -> None:
+    """Set the current context.
+
+    \b
+    Examples:
+      steer config use-context production
+    """
+    if name not in configuration.read(session.config or configuration.default_path())["clusters"]:
+        raise click.ClickException(f'no context exists with the name: "{name}"')
+    configuration.save(configuration.load(session.config, name), session.config)
+    print_line(f'Switched to context "{name}".')
+
+
+@config.command()
+@click.argument("name", required=False)
+@click.option("--current", is_flag=True, help="Modify the current context.")
+@click.pass_obj
+def set_context(session: Session, name: str | None, current: bool) -> None:
+    """Set the default namespace of a context.
+
+    \b
+    Examples:
+      steer config set-context --current --namespace shop
+    """
+    if bool(name) == current:
+        raise click.UsageError("specify either a context NAME or --current")
+    if not session.explicit_namespace:
+        raise click.UsageError("specify the new default namespace with --namespace")
+    found = configuration.load(session.config, name or "")
+    configuration.save(replace(found, namespace=session.namespace), session.config, make_current=False)
+    print_line(f'Context "{found.name}" modified.')

@@ -1,0 +1,56 @@
+"""`kubeconfig`: export the credentials for kubectl and other Kubernetes tools."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import click
+import yaml
+
+from steersman import config as configuration
+from steersman import kubeconfig as kube
+from steersman_cli.framework.session import Session
+
+
+@click.command()
+@click.option(
+    "--merge", is_flag=True, help="Add the cluster to an existing kubeconfig and make it the current context."
+)
+@click.option(
+    "--file",
+    "path",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help=("Write to this file instead of standard output.  [default with --merge: $KUBECONFIG or ~/.kube/config]"),
+)
+@click.option(
+    "--server", default="", metavar="URL", help="URL of the API server, if it differs from the configured one."
+)
+@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="Output format.")
+@click.pass_obj
+def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, output: str) -> None:
+    """Print or write a kubeconfig for kubectl, Helm and client libraries.
+
+    The kubeconfig contains your private key. Keep it secret.
+
+    \b
+    Examples:
+      steer kubeconfig --merge
+      steer kubeconfig --file admin.kubeconfig
+    """
+    if server and not server.startswith("https://"):
+        raise click.UsageError(f"--server {server!r} must be a URL such as https://HOST:6443")
+    cluster = configuration.load(session.config, session.cluster)
+    made = kube.document(cluster, server)
+    if session.namespace:
+        made["contexts"][0]["context"]["namespace"] = session.namespace
+    if not merge and path is None:
+        click.echo(json.dumps(made, indent=2) if output == "json" else yaml.safe_dump(made, sort_keys=False).rstrip())
+        return
+    target = path or kube.default_path()
+    if merge:
+        made = kube.merged(kube.read(target), made)
+    elif target.exists():
+        raise click.ClickException(f"{target} already exists: use --merge to add the cluster to it")
+    kube.write(target, made)
+    click.echo(f"wrote {target}: context {made['current-context']}")

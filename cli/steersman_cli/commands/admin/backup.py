@@ -1,0 +1,339 @@
+"""`backup`: create, list, verify, restore and prune backups of the whole cluster."""
+
+from __future__ import annotations
+
+import math
+import re
+import shlex
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+import click
+import msgspec
+
+from steersman import config as configuration
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock
+from steersman_cli.backup import catalog
+from steersman_cli.backup import restore as restoring
+from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.create import Creator
+from steersman_cli.backup.restic import BackupError, Restic
+from steersman_cli.backup.selection import label
+from steersman_cli.commands.admin.backupschedule import schedule
+from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman_cli.framework.progress import TransferProgress, on_interrupt, transfer_progress
+from steersman_cli.framework.session import Session
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.volumes.recovery import VolumeError
+
+Command = TypeVar("Command", bound=Callable[..., None])
+
+DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
+CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
+
+_backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
+
+
+def repository_options(command: Command) -> Command:
+    """Add the flags that `open_repository` takes, and --output."""
+    options = (
+        click.option(
+            "--repo",
+            envvar="RESTIC_REPOSITORY",
+            default="",
+            help="Directory, sftp:USER@HOST:/PATH or s3:https://HOST/BUCKET.  [env: RESTIC_REPOSITORY]",
+        ),
+        click.option(
+            "--password-file",
+            type=click.Path(path_type=Path, exists=True, dir_okay=False),
+            help="File with the repository's password.  [env: RESTIC_PASSWORD_FILE]",
+        ),
+        click.option(
+            "--restic-flag",
+            "restic_flags",
+            multiple=True,
+            metavar="FLAG",
+            help="Flag for restic, such as --restic-flag=--limit-upload=10000; repeatable.",
+        ),
+        format_option,
+    )
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@contextmanager
+def open_repository(
+    repo: str, password_file: Path | None, restic_flags: tuple[str, ...]
+) -> Iterator[tuple[Restic, TransferProgress]]:
+    """The repository and a progress display. Errors in the block become the command's error message."""
+    try:
+        with transfer_progress() as progress:
+            yield Restic(repo, password_file, restic_flags, progress.warn), progress
+    except (BackupError, VolumeError) as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _size(count: int) -> str:
+    return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.1f} MB"
+
+
+def _fail_with(problems: list[catalog.Omission], verb: str) -> None:
+    for problem in problems:
+        print_line(f"error: {problem.what} {verb}: {problem.reason}", err=True)
+    if problems:
+        sys.exit(1)
+
+
+def _check_new_name(into: str, *, of_claim: bool) -> None:
+    """Refuse an invalid --into once, before each restored object is refused for it."""
+    if not re.fullmatch(CLAIM_NAME if of_claim else DNS_LABEL, into):
+        rule = "a claim's name has" if of_claim else "a namespace's name has at most 63"
+        raise click.BadParameter(
+            f'"{into}" is not a valid name: {rule} lower-case letters, digits and "-", and starts and ends with a letter '
+            "or digit",
+            param_hint="--into",
+        )
+
+
+def _warn_of_gaps(manifest: catalog.Manifest) -> None:
+    print_warnings(f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped)
+    print_warnings(
+        f"{label(volume.name, volume.claim)} was copied while it was in use, so its files may not match each other: "
+        f"{volume.live_reason}"
+        for volume in manifest.volumes
+        if volume.live_reason
+    )
+
+
+@click.group()
+def backup() -> None:
+    """Back up and restore the cluster's state, keys, images and volumes.
+
+    Backups are encrypted and stored by restic, which must be installed on this machine.
+
+    \b
+    Examples:
+      steer backup create --repo /mnt/backups --password-file ~/backup-password
+    """
+
+
+backup.add_command(schedule)
+
+
+@backup.command()
+@click.option(
+    "--max-freeze",
+    type=DURATION,
+    default="5m",
+    show_default=True,
+    help="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
+)
+@repository_options
+@click.pass_obj
+@on_interrupt(
+    "An unfinished backup is not listed and cannot be restored. Earlier backups are unchanged, and no volume stays "
+    "frozen. Run the command again to make a backup."
+)
+def create(session: Session, /, max_freeze: float, output: str, **repository: Any) -> None:
+    """Back up the whole cluster. The repository is created if it does not exist.
+
+    Exit code 1: the backup failed, or it lacks a volume or image that it should have.
+
+    \b
+    Examples:
+      steer backup create --repo /mnt/backups --password-file ~/backup-password
+      steer backup create --repo s3:https://s3.example.com/backups
+    """
+    if session.explicit_namespace:
+        raise click.UsageError("a backup always covers the whole cluster: leave out --namespace")
+    cluster = configuration.load(session.config, session.cluster)
+    with open_repository(**repository) as (restic, progress), ClusterRegistry.of(cluster) as registry:
+        manifest, added = session.run(
+            lambda client: Creator(client, registry, restic, cluster.name, progress, math.ceil(max_freeze)).run()
+        )
+    _warn_of_gaps(manifest)
+    if output == "json":
+        print_json({**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added})
+    else:
+        contents = f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {_size(added)}"
+        print_line(f"backup/{manifest.id} {'is partial' if manifest.failed else 'created'} ({contents})")
+    _fail_with(manifest.failed, "failed")
+
+
+@backup.command("list")
+@repository_options
+def list_(output: str, **repository: Any) -> None:
+    """List the backups in a repository, oldest first. This needs no cluster.
+
+    \b
+    Examples:
+      steer backup list --repo /mnt/backups
+    """
+    with open_repository(**repository) as (restic, _):
+        backups = catalog.list_backups(restic)
+    if output == "json":
+        print_json({"backups": msgspec.to_builtins(backups)})
+    elif backups:
+        rows = [(b.id, b.cluster, b.time, b.status, str(b.volumes), _size(b.size)) for b in backups]
+        print_rows([("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE"), *rows])
+    else:
+        click.echo("No backups found.", err=True)
+
+
+@backup.command()
+@_backup_argument
+@repository_options
+def verify(backup_id: str, output: str, **repository: Any) -> None:
+    """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
+
+    Exit code 1: the backup is damaged or partial.
+
+    \b
+    Examples:
+      steer backup verify
+    """
+    with open_repository(**repository) as (restic, progress):
+        opened = catalog.open_backup(restic, backup_id, skip_damaged=False)
+        damaged = catalog.verify(opened, progress)
+    manifest = opened.manifest
+    _warn_of_gaps(manifest)
+    if output == "json":
+        print_json(
+            {**msgspec.to_builtins(manifest), "status": manifest.status, "damaged": msgspec.to_builtins(damaged)}
+        )
+    else:
+        print_line(
+            f"backup/{manifest.id} {'is damaged' if damaged else 'is partial' if manifest.failed else 'verified'}"
+        )
+    _fail_with(damaged, "failed the check")
+    _fail_with(manifest.failed, "failed when the backup was made")
+
+
+@backup.command()
+@_backup_argument
+@click.option("--claim", default="", metavar="[NAMESPACE/]NAME", help="Restore the data of one claim.")
+@click.option("--all", "everything", is_flag=True, help="Restore all images and volume data that the cluster lacks.")
+@click.option(
+    "--control-plane",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Write the state and the keys to DIR, to start a control plane from. This needs no cluster.",
+)
+@click.option("--into", default="", metavar="NAME", help="Restore the claim or namespace under another name.")
+@click.option(
+    "--to", "target", default="", metavar="NODE", help="Node for the data.  [default: each volume's own node]"
+)
+@click.option("--overwrite", is_flag=True, help="Replace the data that volumes have now. Their pods must be stopped.")
+@repository_options
+@click.pass_obj
+@on_interrupt(
+    "The restore is incomplete. Each volume was restored completely or not at all. Run the command again to continue."
+)
+def restore(
+    session: Session,
+    /,
+    backup_id: str,
+    claim: str,
+    everything: bool,
+    control_plane: Path | None,
+    into: str,
+    target: str,
+    overwrite: bool,
+    output: str,
+    **repository: Any,
+) -> None:
+    """Restore a claim, a namespace or the whole cluster. BACKUP defaults to the latest.
+
+    --namespace NAME (or -n) restores that namespace: its objects, its claims with their data, and the images that it
+    uses. Together with --claim, it only names the claim's namespace.
+
+    Objects that exist are never changed, and existing data is replaced only with --overwrite. If the latest backup is
+    partial, the volumes and images that it lacks come from older backups.
+
+    A copy made with --into does not act on the original: it gets its own hosts and addresses, and its Jobs and CronJobs
+    are suspended.
+
+    Exit code 1: something could not be restored.
+
+    \b
+    Examples:
+      steer backup restore --claim shop/data-db-0
+      steer backup restore --namespace shop --into shop-copy
+      # The whole cluster in a lab or with Ansible. On other machines, use `steer cluster restore`.
+      steer backup restore --control-plane restored
+      steer backup restore --all
+    """
+    if [bool(claim or session.explicit_namespace), everything, control_plane is not None].count(True) != 1:
+        raise click.UsageError("say what to restore with one of --claim, --namespace, --all and --control-plane")
+    if into and (everything or control_plane):
+        raise click.UsageError("--into needs --claim or --namespace")
+    if into:
+        _check_new_name(into, of_claim=bool(claim))
+    if control_plane and (target or overwrite):
+        raise click.UsageError("--to and --overwrite do not apply to --control-plane")
+    with open_repository(**repository) as (restic, progress):
+        opened = catalog.open_backup(restic, backup_id)
+        manifest = opened.manifest
+        progress.begin(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")
+        for entry in manifest.failed if not claim else ():
+            progress.warn(f"the backup is partial: {entry.what} failed: {entry.reason}")
+
+        async def into_cluster(client: AsyncClient) -> restoring.Outcome:
+            with ClusterRegistry.of(configuration.load(session.config, session.cluster)) as registry:
+                restorer = restoring.Restorer(VolumeRestorer(client, opened, progress, target, overwrite), registry)
+                if claim:
+                    namespace, _, name = claim.rpartition("/")
+                    return await restorer.claim(namespace or session.namespace, name, into)
+                return await (restorer.everything() if everything else restorer.namespace(session.namespace, into))
+
+        outcome = restoring.control_plane(opened, control_plane) if control_plane else session.run(into_cluster)
+    if output == "json":
+        print_json(msgspec.to_builtins(outcome))
+    else:
+        for line in (
+            *(f"{what} restored" for what in outcome.restored),
+            *(f"{what} unchanged" for what in outcome.unchanged),
+        ):
+            print_line(line)
+        if control_plane:
+            click.echo(
+                "Next steps:\n"
+                "1. Start a control plane from these files. For machines, see docs/operating/recover.md. For a lab, add\n"
+                "   the old lab's --name, --control and --nodes to this command:\n"
+                f"     sudo $(which steer) lab up --restore {shlex.quote(str(control_plane))}\n"
+                "2. Delete the nodes that will not come back: steer delete node NAME\n"
+                f"3. Restore the images and volumes: steer backup restore {backup_id if manifest.failed else manifest.id} --all\n"
+                f"4. Delete {control_plane}, because it holds the cluster's private keys.",
+                err=True,
+            )
+    _fail_with(outcome.failed, "could not be restored")
+
+
+@backup.command()
+@click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
+@click.option("--dry-run", is_flag=True, help="Only print the backups that would be deleted.")
+@repository_options
+@on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
+def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
+    """Delete old backups and free their space. This needs no cluster.
+
+    \b
+    Examples:
+      steer backup prune --keep 14
+    """
+    with open_repository(**repository) as (restic, progress):
+        progress.begin(f"pruning {restic.display_name}")
+        deleted = catalog.prune(restic, keep, SystemClock().now(), dry_run=dry_run)
+    if output == "json":
+        print_json({"deleted": deleted, "dryRun": dry_run})
+        return
+    for backup_id in deleted:
+        print_line(f"backup/{backup_id} deleted{' (dry run)' if dry_run else ''}")
+    if not deleted:
+        click.echo("No backups to delete.", err=True)

@@ -1,0 +1,284 @@
+"""`cluster`, `token` and `version`: manage the control plane. The lab adds the commands that create and delete
+clusters.
+"""
+
+from __future__ import annotations
+
+import json
+from importlib.metadata import version as installed_version
+from typing import Any
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.v1 import cluster_pb2 as pb
+from steersman_cli.commands.admin import members, snapshots
+from steersman_cli.commands.admin.ca import ca
+from steersman_cli.commands.admin.encryption import encryption, rotate_encryption
+from steersman_cli.commands.admin.podranges import pod_range
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.groups import ExtensibleGroup
+from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.session import Session
+from steersman_cli.machine.jointokens import JoinToken
+
+# The commands of the first two sections come from the installer and the lab, and are listed only where those are installed.
+SECTIONS = {
+    "Installation commands": ("init", "join", "upgrade", "uninstall"),
+    "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
+    "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
+    "Network commands": ("pod-range",),
+    "Backup and recovery commands": ("snapshot", "recover", "restore"),
+    "Encryption commands": ("encryption", "rotate-encryption", "ca"),
+}
+
+
+@click.group(
+    cls=ExtensibleGroup,
+    sections=SECTIONS,
+    extensions="steersman.commands.cluster",
+    server_commands=(
+        *("init", "join", "upgrade", "uninstall", "restore"),
+        *("create", "list", "describe", "resize", "stop", "start", "delete"),
+    ),
+)
+def cluster() -> None:
+    """Install, create and delete clusters, and manage control plane members and snapshots.
+
+    \b
+    Examples:
+      steer cluster status
+      steer cluster snapshot save backup.snap
+    """
+
+
+@cluster.command()
+@format_option
+@click.pass_obj
+def status(session: Session, output: str) -> None:
+    """Show the control plane's members, leader, Raft term and revision.
+
+    \b
+    Examples:
+      steer cluster status
+    """
+    answer = session.run(lambda client: client.cluster_status(timeout=session.timeout))
+    if output == "json":
+        print_json(_document(answer))
+        return
+    rows = [["MEMBER", "ROLE", "GRPC", "RAFT", "MATCH", "REACHABLE", "PROBLEM"]]
+    for member in answer.members:
+        role = pb.Member.Role.Name(member.role).lower()
+        match = str(member.match_index) if member.match_index else "-"
+        rows.append(
+            [
+                member.name,
+                role,
+                member.grpc_address,
+                member.raft_address,
+                match,
+                str(member.reachable).lower(),
+                member.problem or "-",
+            ]
+        )
+    print_rows(rows)
+    click.echo(
+        f"\nleader {answer.leader or 'none'}, term {answer.term}, revision {answer.revision}; answered by "
+        f"{answer.answering_member}"
+    )
+
+
+def _document(answer: pb.ClusterStatus) -> dict[str, Any]:
+    return {
+        "clusterID": answer.cluster_id,
+        "answeringMember": answer.answering_member,
+        "leader": answer.leader,
+        "term": answer.term,
+        "revision": answer.revision,
+        "version": answer.version,
+        "kubernetesVersion": answer.kubernetes_version,
+        "members": [members.member_document(member) for member in answer.members],
+    }
+
+
+for _command in (
+    members.members,
+    members.add,
+    members.promote,
+    members.remove,
+    members.transfer_leader,
+    snapshots.snapshot,
+    snapshots.recover,
+):
+    cluster.add_command(_command)
+
+
+cluster.add_command(ca)
+cluster.add_command(pod_range)
+cluster.add_command(encryption)
+cluster.add_command(rotate_encryption)
+
+
+@click.group()
+def token() -> None:
+    """Manage the tokens that nodes use to join the cluster.
+
+    \b
+    Examples:
+      steer token create --ttl 1h
+      steer token list
+    """
+
+
+@token.command("create")
+@click.option("--ttl", default="24h", show_default=True, help="How long the token is valid, such as 30m or 24h.")
+@click.option("--uses", default=0, help="Maximum number of nodes that can join with the token. 0 means unlimited.")
+@click.option("--description", default="", help="Description of the token's purpose.")
+@click.option(
+    "--control", is_flag=True, help="Also admit control hosts. Whoever has such a token controls the cluster."
+)
+@format_option
+@click.pass_obj
+def create(session: Session, ttl: str, uses: int, description: str, control: bool, output: str) -> None:
+    """Create a join token.
+
+    The token is printed on standard output, and the command that joins a host on standard error.
+
+    \b
+    Examples:
+      steer token create --ttl 1h --uses 1 --description node-4
+      steer token create --control --ttl 1h
+    """
+    ttl_seconds = int(seconds_of(ttl))
+
+    async def work(client: AsyncClient) -> tuple[pb.JoinToken, pb.ClusterStatus]:
+        made = await client.create_join_token(
+            ttl_seconds=ttl_seconds, uses=uses, description=description, control=control
+        )
+        if control and not made.control:
+            raise click.ClickException("the cluster's release has no tokens for control hosts: upgrade it first")
+        return made, await client.cluster_status()
+
+    made, answer = session.run(work)
+    servers = [member.grpc_address for member in answer.members if member.grpc_address]
+    join_token = JoinToken(made.ca_hash, made.token)
+    if output == "json":
+        print_json(
+            {
+                "token": made.token,
+                "caHash": made.ca_hash,
+                "expires": made.expires,
+                "members": servers,
+                "joinToken": str(join_token),
+            }
+        )
+        return
+    click.echo(made.token)
+    click.echo(
+        f"On the new host, run:\n  {join_token.command(servers[0] if servers else 'SERVER', control=control)}", err=True
+    )
+    if not control:
+        where = " ".join(f"--server {address}" for address in servers)
+        run = f"steer-node run --name NAME --address ADDRESS {where} --token-file FILE --ca-hash {made.ca_hash}"
+        click.echo(f"To start an agent without systemd, run:\n  {run}", err=True)
+
+
+@token.command("list")
+@format_option
+@click.pass_obj
+def list_tokens(session: Session, output: str) -> None:
+    """List the valid join tokens.
+
+    \b
+    Examples:
+      steer token list
+    """
+
+    async def work(client: AsyncClient) -> Any:
+        return await client.transport.unary(
+            "Cluster", "ListJoinTokens", pb.ListJoinTokensRequest(), timeout=session.timeout
+        )
+
+    found = session.run(work).tokens
+    if output == "json":
+        tokens = [
+            {
+                "id": entry.token.partition(".")[0],
+                "expires": entry.expires,
+                "usesLeft": None if entry.uses_left < 0 else entry.uses_left,
+                "description": entry.description,
+                "control": entry.control,
+            }
+            for entry in found
+        ]
+        print_json({"tokens": tokens})
+        return
+    rows = [["ID", "EXPIRES", "USES LEFT", "DESCRIPTION", "ADMITS"]]
+    for entry in found:
+        rows.append(
+            [
+                entry.token.partition(".")[0],
+                entry.expires,
+                "unlimited" if entry.uses_left < 0 else str(entry.uses_left),
+                entry.description or "<none>",
+                "nodes,members" if entry.control else "nodes",
+            ]
+        )
+    print_rows(rows)
+
+
+@token.command("revoke")
+@click.argument("id_", metavar="ID")
+@format_option
+@click.pass_obj
+def revoke(session: Session, id_: str, output: str) -> None:
+    """Revoke a join token.
+
+    \b
+    Examples:
+      steer token revoke abc123
+    """
+
+    async def work(client: AsyncClient) -> Any:
+        request = pb.RevokeJoinTokenRequest(id=id_.partition(".")[0])
+        return await client.transport.unary("Cluster", "RevokeJoinToken", request, timeout=session.timeout)
+
+    session.run(work)
+    identity = id_.partition(".")[0]
+    if output == "json":
+        print_json({"id": identity, "revoked": True})
+        return
+    print_line(f"token/{identity} revoked")
+
+
+@click.command()
+@format_option
+@click.option(
+    "--client", "client_only", is_flag=True, help="Show only the client version, without contacting the cluster."
+)
+@click.pass_obj
+def version(session: Session, output: str, client_only: bool) -> int:
+    """Print the client and server versions.
+
+    \b
+    Examples:
+      steer version
+      steer version --client
+    """
+    document = {"clientVersion": installed_version("steersman")}
+    problem: ApiError | None = None
+    if not client_only:
+        try:
+            answer = session.run(lambda client: client.cluster_status(timeout=5.0))
+            document |= {"serverVersion": answer.version, "kubernetesVersion": answer.kubernetes_version}
+        except ApiError as error:
+            problem = error
+    if output == "json":
+        click.echo(json.dumps(document))
+    else:
+        for key, value in document.items():
+            click.echo(f"{key}: {value}")
+    if problem is not None:
+        raise problem
+    return 0

@@ -1,0 +1,154 @@
+"""`doctor`: checks this machine and the current cluster, and says how to fix each problem.
+
+The checks of the machine come with the servers, through an entry point. A client-only installation has none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from importlib.metadata import entry_points
+from typing import Final, Protocol
+
+import click
+
+from steersman import config as configuration
+from steersman.clock import SystemClock
+from steersman_cli.doctor import cluster, registries
+from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.session import Session
+from steersman_common.checks.findings import Finding, Status, error, skipped
+from steersman_common.images import reference
+from steersman_common.terminal import printable
+
+DEFAULT_IMAGE: Final = "docker.io/library/busybox:latest"
+COLOURS: Final = {Status.OK: "green", Status.SKIPPED: None, Status.WARNING: "yellow", Status.ERROR: "red"}
+
+
+class Machine(Protocol):
+    """The module behind the entry point."""
+
+    def check_machine(self, config: configuration.ClusterConfig | None) -> list[Finding]: ...
+
+    def check_lab(self, config: configuration.ClusterConfig) -> Finding | None:
+        """Why the cluster is not running, if it is a stopped lab on this machine."""
+
+
+@click.command()
+@click.option("--only", type=click.Choice(["machine", "cluster"]), help="Check only this machine, or only the cluster.")
+@click.option("--registry", is_flag=True, help="Also check access to Docker Hub. This contacts outside hosts.")
+@click.option(
+    "--image", "images", multiple=True, help="Also check access to this image in its registry. Can be repeated."
+)
+@click.option("--strict", is_flag=True, help="Exit with code 1 on warnings too.")
+@format_option
+@click.pass_obj
+def doctor(
+    session: Session, only: str | None, registry: bool, images: tuple[str, ...], strict: bool, output: str
+) -> int:
+    """Check this machine and the current cluster, and print the fix for each problem.
+
+    Nothing is changed, and no host outside the cluster is contacted unless you pass --registry or --image. Without
+    root, a few checks are skipped. The exit code is 1 if a check found an error, and 0 otherwise.
+
+    \b
+    Examples:
+      steer doctor
+      steer doctor --only cluster -o json
+      steer doctor --image ghcr.io/acme/web:v1
+    """
+    wanted = [reference.parse(image) for image in (*([DEFAULT_IMAGE] if registry else []), *images)]
+    machine = _machine()
+    config, config_problem = _load(session, required=only == "cluster" or machine is None)
+    sections: dict[str, list[Finding]] = {}
+    if only != "cluster":
+        reason = "only the client is installed" if sys.platform == "linux" else "labs and nodes run on Linux only"
+        sections["machine"] = (
+            machine.check_machine(config) if machine else [skipped("machine", f"not checked: {reason}")]
+        )
+    if only != "machine":
+        sections["cluster"] = config_problem if config is None else _check_cluster(session, config, machine)
+        sections["cluster"] = _without_repeats(sections["cluster"], sections.get("machine", []))
+    if wanted:
+        sections["registry"] = list(map(registries.check, wanted))
+    counts = Counter(finding.status for findings in sections.values() for finding in findings)
+    if output == "json":
+        print_json(_document(sections, counts, config))
+    else:
+        _print(sections, counts, config)
+    return int(bool(counts[Status.ERROR] or (strict and counts[Status.WARNING])))
+
+
+def _machine() -> Machine | None:
+    points = entry_points(group="steersman.doctor", name="machine") if sys.platform == "linux" else ()
+    return next((point.load() for point in points), None)
+
+
+def _load(session: Session, *, required: bool) -> tuple[configuration.ClusterConfig | None, list[Finding]]:
+    """The current cluster, or why there is none. Having none is an error only if a cluster is `required` or named."""
+    path = session.config or configuration.default_path()
+    try:
+        if not (required or session.cluster or session.config or configuration.read(path).get("current")):
+            return None, [skipped("config", f"no cluster is configured in {path}; start one with `steer lab up`")]
+        return configuration.load(path, session.cluster), []
+    except configuration.ConfigError as problem:
+        return None, [error("config", str(problem), f"correct {path}, or specify another file with --config")]
+
+
+def _check_cluster(session: Session, config: configuration.ClusterConfig, machine: Machine | None) -> list[Finding]:
+    if machine and (not_running := machine.check_lab(config)):
+        return [not_running]
+    path = str(session.config or configuration.default_path())
+    return asyncio.run(cluster.check(config, path, os.environ, SystemClock(), session.acting))
+
+
+def _without_repeats(findings: Sequence[Finding], of_machine: Sequence[Finding]) -> list[Finding]:
+    """Drop the cluster findings that repeat a problem of this machine, as reported by the nodes that run on it."""
+    shown = tuple(f": {finding.message}" for finding in of_machine if finding.is_problem)
+    return [finding for finding in findings if not finding.message.endswith(shown)]
+
+
+def _document(
+    sections: Mapping[str, list[Finding]], counts: Counter[Status], config: configuration.ClusterConfig | None
+) -> dict[str, object]:
+    return {
+        "cluster": config.name if config else None,
+        "errors": counts[Status.ERROR],
+        "warnings": counts[Status.WARNING],
+        "findings": [
+            {
+                "scope": scope,
+                "check": finding.check,
+                "status": finding.status,
+                "message": finding.message,
+                "fix": finding.fix or None,
+            }
+            for scope, findings in sections.items()
+            for finding in findings
+        ],
+    }
+
+
+def _print(
+    sections: Mapping[str, list[Finding]], counts: Counter[Status], config: configuration.ClusterConfig | None
+) -> None:
+    """Print the findings. Lines are not wrapped, so that commands can be copied."""
+    titles = {
+        "registry": "Registries",
+        "machine": "This machine",
+        "cluster": f"Cluster {config.name}" if config else "Cluster",
+    }
+    width = max(len(finding.check) for findings in sections.values() for finding in findings)
+    for scope, findings in sections.items():
+        click.secho(titles[scope], bold=True)
+        for finding in findings:
+            status = click.style(f"{finding.status:7}", fg=COLOURS[finding.status])
+            click.echo(f"  {status}  {finding.check:{width}}  {printable(finding.message)}")
+            if finding.fix:
+                print_line(f"  {'':7}  {'':{width}}  fix: {finding.fix}")
+        click.echo()
+    totals = [f"{counts[status]} {status}{'s' * (counts[status] != 1)}" for status in (Status.ERROR, Status.WARNING)]
+    click.echo(", ".join([*totals, f"{counts[Status.SKIPPED]} skipped"] if counts[Status.SKIPPED] else totals))

@@ -1,0 +1,243 @@
+"""`cordon`, `uncordon` and `drain`: stop scheduling pods on nodes, and evict their pods."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Node, Pod
+from steersman_cli.commands.objects.get import selector_option
+from steersman_cli.commands.objects.writes import dry_run_option
+from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session
+
+RETRY_S = 1.0  # between tries to evict a pod that a disruption budget protects
+
+
+def _dry_run_suffix(dry_run: str) -> str:
+    """The suffix of a line in a dry run."""
+    return {"server": " (server dry run)", "client": " (dry run)"}.get(dry_run, "")
+
+
+async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dry_run: str = "none") -> None:
+    node = await client.get(Node, name)
+    word = ("cordoned" if wanted else "uncordoned") + _dry_run_suffix(dry_run)
+    if node.spec.unschedulable == wanted:
+        print_line(f"node/{name} already {word}")
+        return
+    if dry_run != "client":
+        await client.patch(Node, name, {"spec": {"unschedulable": wanted or None}}, dry_run=dry_run == "server")
+    print_line(f"node/{name} {word}")
+
+
+async def _selected_nodes(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
+    """The nodes named, or those with some labels. Raises click.ClickException: neither or both are given."""
+    if bool(names) == bool(selector):
+        raise click.UsageError("specify either node names or --selector")
+    return names or tuple(node.name for node in (await client.list(Node, labels=selector)).items)
+
+
+def _schedulable(session: Session, names: tuple[str, ...], selector: str, *, wanted: bool) -> None:
+    async def work(client: AsyncClient) -> None:
+        for name in await _selected_nodes(client, names, selector):
+            await _set_unschedulable(client, name, wanted=wanted)
+
+    session.run(work)
+
+
+@click.command()
+@click.argument("names", nargs=-1, metavar="NODE…")
+@selector_option
+@click.pass_obj
+def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
+    """Mark nodes as unschedulable.
+
+    \b
+    Examples:
+      steer cordon node-1
+    """
+    _schedulable(session, names, selector, wanted=True)
+
+
+@click.command()
+@click.argument("names", nargs=-1, metavar="NODE…")
+@selector_option
+@click.pass_obj
+def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
+    """Mark nodes as schedulable.
+
+    \b
+    Examples:
+      steer uncordon node-1
+    """
+    _schedulable(session, names, selector, wanted=False)
+
+
+@click.command()
+@click.argument("names", nargs=-1, metavar="NODE…")
+@selector_option
+@click.option("--ignore-daemonsets", is_flag=True, help="Ignore DaemonSet-managed pods.")
+@click.option("--force", is_flag=True, help="Also evict pods that have no controller. They are not recreated.")
+@click.option(
+    "--delete-emptydir-data", is_flag=True, help="Also evict pods that use emptyDir volumes. Their data is deleted."
+)
+@click.option("--pod-selector", default="", help="Evict only the pods that match this label selector.")
+@click.option(
+    "--grace-period",
+    default=-1,
+    help="Seconds that each pod is given to terminate. If negative, the pod's own grace period is used.",
+)
+@click.option(
+    "--timeout",
+    type=DURATION,
+    default=0.0,
+    help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
+)
+@dry_run_option()
+@click.pass_obj
+def drain(session: Session, /, names: tuple[str, ...], selector: str, **options: Any) -> None:
+    """Drain nodes in preparation for maintenance.
+
+    All the nodes are cordoned first. Then their pods are evicted, one node at a time, respecting
+    PodDisruptionBudgets.
+
+    \b
+    Examples:
+      steer drain node-1 --ignore-daemonsets
+      steer drain -l zone=a --ignore-daemonsets --delete-emptydir-data --timeout 5m
+    """
+
+    async def work(client: AsyncClient) -> None:
+        meant = await _selected_nodes(client, names, selector)
+        for name in meant:  # all first: pods that leave one would go to the next
+            await _set_unschedulable(client, name, wanted=True, dry_run=options["dry_run"])
+        for name in meant:
+            await _evict_all(client, name, **options)
+
+    session.run(work)
+
+
+async def drain_node(
+    client: AsyncClient,
+    name: str,
+    *,
+    ignore_daemonsets: bool = True,
+    force: bool = True,
+    delete_emptydir_data: bool = True,
+    pod_selector: str = "",
+    grace_period: int = -1,
+    timeout: float = 0.0,
+) -> None:
+    """Cordon a node and evict its pods; by default all but those of DaemonSets, as for a node that goes for good.
+
+    `grace_period` is in seconds, -1: each pod's own; `timeout` in seconds, 0: as long as it takes.
+
+    Raises:
+        click.ClickException: pods stand in the way, or it took too long; the node stays cordoned.
+    """
+    await _set_unschedulable(client, name, wanted=True)
+    await _evict_all(
+        client,
+        name,
+        ignore_daemonsets=ignore_daemonsets,
+        force=force,
+        delete_emptydir_data=delete_emptydir_data,
+        pod_selector=pod_selector,
+        grace_period=grace_period,
+        timeout=timeout,
+    )
+
+
+async def _evict_all(
+    client: AsyncClient,
+    name: str,
+    *,
+    ignore_daemonsets: bool,
+    force: bool,
+    delete_emptydir_data: bool,
+    pod_selector: str,
+    grace_period: int,
+    timeout: float,
+    dry_run: str = "none",
+) -> None:
+    pods = (await client.list(Pod, labels=pod_selector, fields=f"spec.nodeName={name}")).items
+    leaving, daemons, alone, local = _partition_pods(list(pods))
+    problems = []
+    if daemons and not ignore_daemonsets:
+        problems.append(
+            f"cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): {', '.join(daemons)}"
+        )
+    if alone and not force:
+        problems.append(f"cannot delete Pods that declare no controller (use --force to override): {', '.join(alone)}")
+    if local and not delete_emptydir_data:
+        problems.append(
+            f"cannot delete Pods with local storage (use --delete-emptydir-data to override): {', '.join(local)}"
+        )
+    if problems:
+        raise click.ClickException(f'unable to drain node "{name}" due to error: {", ".join(problems)}')
+    if dry_run != "none":
+        for pod in leaving:
+            print_line(f"evicting pod {pod.namespace}/{pod.name}{_dry_run_suffix(dry_run)}")
+        print_line(f"node/{name} drained{_dry_run_suffix(dry_run)}")
+        return
+    try:
+        async with asyncio.timeout(timeout or None):
+            await asyncio.gather(*(_evict(client, pod, grace_period) for pod in leaving))
+    except TimeoutError:
+        raise click.ClickException(f"node {name} was not drained within {timeout:g} s") from None
+    print_line(f"node/{name} drained")
+
+
+def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], list[str]]:
+    """Return the pods to evict, and the names of DaemonSet pods, of pods without a controller, and of pods with local
+    data.
+    """
+    leaving, daemons, alone, local = [], [], [], []
+    for pod in pods:
+        owner = pod.metadata.controller
+        if pod.finished:
+            leaving.append(pod)
+            continue
+        if owner is not None and owner.kind == "DaemonSet":
+            daemons.append(f"{pod.namespace}/{pod.name}")
+            continue
+        if owner is None:
+            alone.append(f"{pod.namespace}/{pod.name}")
+        if any(volume.empty_dir is not None for volume in pod.spec.volumes):
+            local.append(f"{pod.namespace}/{pod.name}")
+        leaving.append(pod)
+    return leaving, daemons, alone, local
+
+
+async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
+    eviction: dict[str, Any] = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": pod.name, "namespace": pod.namespace},
+    }
+    if grace >= 0:
+        eviction["deleteOptions"] = {"gracePeriodSeconds": grace}
+    print_line(f"evicting pod {pod.namespace}/{pod.name}")
+    while True:
+        request = client.create_request(eviction, pod.namespace, subresource="eviction", name=pod.name)
+        try:
+            await client.transport.unary("Objects", "Create", request)
+            break
+        except ApiError as error:
+            if error.reason == "NotFound":
+                return
+            if error.reason != "TooManyRequests" or not await client.pause(RETRY_S):
+                raise
+    listed = await client.list(Pod, pod.namespace, fields=f"metadata.name={pod.name}")
+    if any(found.uid == pod.uid for found in listed.items):
+        async for event in client.watch(
+            Pod, pod.namespace, fields=f"metadata.name={pod.name}", revision=listed.revision
+        ):
+            if event.type == "DELETED" and event.object.uid == pod.uid:
+                break
+    print_line(f"pod/{pod.name} evicted")

@@ -1,0 +1,112 @@
+"""`cluster encryption` and `cluster rotate-encryption`: manage the keys that encrypt Secrets at rest."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.v1 import encryption_pb2 as pb
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.output import format_option, print_json, print_rows
+from steersman_cli.framework.session import Session
+
+POLL_S = 0.5
+
+
+@click.command()
+@format_option
+@click.pass_obj
+def encryption(session: Session, output: str) -> None:
+    """Show the encryption keys that each member has, and the keys that its stored data needs.
+
+    \b
+    Examples:
+      steer cluster encryption
+    """
+
+    async def work(client: AsyncClient) -> pb.EncryptionStatusResponse:
+        request = pb.EncryptionStatusRequest()
+        return await client.transport.unary("Encryption", "EncryptionStatus", request, timeout=session.timeout)
+
+    _show(session.run(work), output)
+
+
+@click.command("rotate-encryption")
+@click.option("--timeout", default="5m", show_default=True, help="How long to wait for all members to finish.")
+@format_option
+@click.pass_obj
+def rotate_encryption(session: Session, timeout: str, output: str) -> None:
+    """Re-encrypt the stored data on every member with the newest key.
+
+    First create a key with `steer-control pki encryption-key --rotate --dir PKI_DIR`, and copy encryption-keys.json
+    to every member. Afterwards this command lists the old keys that can be removed.
+
+    \b
+    Examples:
+      steer cluster rotate-encryption --timeout 10m
+    """
+    patience = seconds_of(timeout)
+
+    async def work(client: AsyncClient) -> pb.EncryptionStatusResponse:
+        request = pb.RotateEncryptionRequest()
+        answer: pb.EncryptionStatusResponse = await client.transport.unary(
+            "Encryption", "RotateEncryption", request, timeout=session.timeout
+        )
+        requested = answer.requested
+        try:
+            async with asyncio.timeout(patience):
+                while not (answer.done and answer.requested >= requested):
+                    await asyncio.sleep(POLL_S)
+                    answer = await client.transport.unary(
+                        "Encryption", "EncryptionStatus", pb.EncryptionStatusRequest(), timeout=session.timeout
+                    )
+        except TimeoutError:
+            late = ", ".join(member.name for member in answer.members if member.rewritten < requested)
+            raise click.ClickException(
+                f"re-encryption on {late} did not finish within {timeout} and continues in the background; check it "
+                "with `steer cluster encryption`"
+            ) from None
+        return answer
+
+    answer = session.run(work)
+    _show(answer, output)
+    for key in answer.droppable if output == "text" else ():
+        click.echo(
+            f"key {key} is no longer needed: remove it with `steer-control pki encryption-key --drop {key} "
+            "--dir PKI_DIR`"
+        )
+
+
+def document(answer: pb.EncryptionStatusResponse) -> dict[str, Any]:
+    """The status for `-o json`. `rewritten` is null before the first rotation."""
+    return {
+        "requested": answer.requested,
+        "done": answer.done,
+        "droppable": list(answer.droppable),
+        "members": [
+            {
+                "name": member.name,
+                "keys": list(member.keys),
+                "encryptsWith": member.seals_with,
+                "diskNeeds": list(member.on_disk),
+                "rewritten": member.rewritten >= answer.requested if answer.requested else None,
+                "problem": member.problem,
+            }
+            for member in answer.members
+        ],
+    }
+
+
+def _show(answer: pb.EncryptionStatusResponse, output: str) -> None:
+    if output == "json":
+        print_json(document(answer))
+        return
+    rows = [["MEMBER", "KEYS", "ENCRYPTS WITH", "DISK NEEDS", "REWRITTEN", "PROBLEM"]]
+    for member in answer.members:
+        done = "-" if not answer.requested else "yes" if member.rewritten >= answer.requested else "no"
+        keys, needs = ",".join(member.keys), ",".join(member.on_disk)
+        rows.append([member.name, keys or "-", member.seals_with or "-", needs or "-", done, member.problem or "-"])
+    print_rows(rows)

@@ -1,0 +1,84 @@
+"""`taint`: add and remove the taints of nodes."""
+
+from __future__ import annotations
+
+import click
+
+from steersman.client import AsyncClient
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session
+
+EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+
+
+def parse_taint(text: str) -> tuple[dict[str, str], bool]:
+    """`key[=value]:Effect` to add, `key[:Effect]-` to remove; return the taint and whether to remove it.
+
+    Raises:
+        click.UsageError: it is neither.
+    """
+    removing = text.endswith("-")
+    body, _, effect = text.removesuffix("-").partition(":")
+    key, _, value = body.partition("=")
+    if not key or (effect and effect not in EFFECTS) or (not removing and not effect):
+        if effect and effect not in EFFECTS:
+            raise click.UsageError(f"invalid taint effect: {effect}, unsupported taint effect")
+        raise click.UsageError(
+            f"invalid taint spec: {text}: use KEY[=VALUE]:EFFECT to add a taint or KEY[:EFFECT]- to remove one. "
+            f"The effects are {', '.join(EFFECTS)}"
+        )
+    return {"key": key, "value": value, "effect": effect}, removing
+
+
+@click.command()
+@click.argument("words", nargs=-1, required=True, metavar="nodes NAME… KEY[=VALUE]:EFFECT… [KEY-…]")
+@click.option("--overwrite", is_flag=True, help="Allow the values of existing taints to be overwritten.")
+@click.pass_obj
+def taint(session: Session, words: tuple[str, ...], overwrite: bool) -> None:
+    """Update the taints on nodes.
+
+    \b
+    Examples:
+      # Add a taint
+      steer taint nodes node-1 dedicated=db:NoSchedule
+      # Remove it
+      steer taint nodes node-1 dedicated:NoSchedule-
+    """
+    if words[0] not in ("node", "nodes", "no"):
+        raise click.UsageError("only nodes can be tainted: use `taint nodes NAME… KEY[=VALUE]:EFFECT…`")
+    names = [word for word in words[1:] if ":" not in word and not word.endswith("-") and "=" not in word]
+    changes = [parse_taint(word) for word in words[1:] if word not in names]
+    if not names or not changes:
+        raise click.ClickException("at least one taint update is required")
+
+    removed = all(removing for _, removing in changes)
+
+    async def work(client: AsyncClient) -> None:
+        for name in names:
+            document = await client.get("v1/Node", name, "")
+            taints = list(document.get("spec", {}).get("taints") or [])
+            for wanted, removing in changes:
+                same = [
+                    t
+                    for t in taints
+                    if t["key"] == wanted["key"] and (not wanted["effect"] or t["effect"] == wanted["effect"])
+                ]
+                if removing and not same:
+                    effect = f":{wanted['effect']}" if wanted["effect"] else ""
+                    raise click.ClickException(f'taint "{wanted["key"]}{effect}" not found')
+                if not removing and same and not overwrite and same[0].get("value", "") != wanted["value"]:
+                    raise click.ClickException(
+                        f"node {name} already has {wanted['key']} taint(s) with same effect(s) and --overwrite is false"
+                    )
+                taints = [t for t in taints if t not in same]
+                if not removing:
+                    taints.append({key: value for key, value in wanted.items() if value})
+            patch = {
+                "metadata": {"resourceVersion": document["metadata"]["resourceVersion"]},
+                "spec": {"taints": taints or None},
+            }
+            await client.patch("v1/Node", name, patch, "")
+            replaced = overwrite and len(taints) <= len(document.get("spec", {}).get("taints") or [])
+            print_line(f"node/{name} {'untainted' if removed else 'modified' if replaced else 'tainted'}")
+
+    session.run(work)

@@ -1,0 +1,377 @@
+"""`volume`: list local volumes, and recover deleted, missing or orphaned data."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Final, TypeVar
+
+import click
+
+from steersman import quantity
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Namespace, Node
+from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman_cli.framework.progress import on_interrupt, transfer_progress
+from steersman_cli.framework.session import Session
+from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash
+from steersman_cli.volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
+from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE, TRASHED
+
+T = TypeVar("T")
+
+NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
+
+_node_option = click.option("--node", default="", help="Consider only the volumes of this node.")
+_yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+
+
+@click.group()
+def volume() -> None:
+    """List and move local volumes, and recover deleted, missing or orphaned data.
+
+    \b
+    Examples:
+      steer volume list
+    """
+
+
+def _run(session: Session, work: Callable[[AsyncClient], Awaitable[T]]) -> T:
+    try:
+        return session.run(work)
+    except recovery.VolumeError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _listing(session: Session, node: str) -> Listing:
+    listing = session.run(lambda client: list_volumes(client, node))
+    print_warnings(f"{name} was not searched for orphaned volumes: {why}" for name, why in listing.unsearched.items())
+    return listing
+
+
+def _visible_listing(session: Session, node: str, *, warn_of_namespace: bool = False) -> Listing:
+    """All volumes for an administrator, and the trash of the namespace for other users."""
+    try:
+        listing = _listing(session, node)
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        trashed = session.run(lambda client: list_trash(client, session.namespace))
+        print_warnings([f"your permissions cover only the trash of the namespace {session.namespace}"])
+        return Listing([], {}, [entry for entry in trashed if node in ("", entry.node)])
+    if warn_of_namespace and session.explicit_namespace:
+        print_warnings(["-n does not filter this list: it shows the volumes of all namespaces"])
+    return listing
+
+
+def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> Volume:
+    return _select_from(_listing(session, node), name, session.namespace, orphans_first=orphans_first)
+
+
+def _select_from(listing: Listing, name: str, namespace: str, *, orphans_first: bool) -> Volume:
+    if recovery.matching(listing.trash, name, namespace) and not recovery.matching(listing.volumes, name, namespace):
+        raise click.ClickException(f"{name} is in the trash: bring it back with `steer volume restore {name}`")
+    try:
+        return recovery.select(listing.volumes, name, namespace, orphans_first=orphans_first)
+    except recovery.VolumeError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _confirm(question: str, *, yes: bool) -> None:
+    if not (yes or (sys.stdin.isatty() and click.confirm(question, err=True))):
+        raise click.ClickException("nothing was changed: confirm in a terminal, or add --yes")
+
+
+def _report(output: str, text: str, **result: str) -> None:
+    print_json(result) if output == "json" else print_line(text)
+
+
+@volume.command("list")
+@_node_option
+@format_option
+@click.pass_obj
+def list_(session: Session, node: str, output: str) -> None:
+    """List the local volumes of all namespaces, including trashed, orphaned and missing ones.
+
+    A Trashed volume was deleted and can be restored. Users of one namespace see only its trash.
+    An Orphaned volume is on a node's disk but has no PersistentVolume. A Missing volume's data is no longer on its
+    node.
+
+    \b
+    Examples:
+      steer volume list --node node-1
+    """
+    listing = _visible_listing(session, node, warn_of_namespace=True)
+    volumes = [*listing.volumes, *listing.trash]
+    if output == "json":
+        print_json({"volumes": [entry.to_dict() for entry in volumes], "unsearchedNodes": listing.unsearched})
+        return
+    if not volumes:
+        click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
+        return
+    columns = ["name", "status", "claim", "node", "capacity", *(("deleted", "expires") if listing.trash else ())]
+    rows = [[entry.to_dict().get(column) or "-" for column in columns] for entry in volumes]
+    print_rows([[column.upper() for column in columns], *rows])
+    hints = {
+        TRASHED: "Trashed: bring the data back with `steer volume restore NAME`, or erase it with `steer volume delete NAME`.",
+        ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
+        MISSING: "Missing: bring back the disk or node, run `steer backup restore --claim CLAIM`, "
+        "or start empty with `steer volume accept-loss NAME`.",
+    }
+    for status, hint in hints.items():
+        if any(entry.status == status for entry in volumes):
+            print_line(hint, err=True)
+
+
+def _size(_context: click.Context, _parameter: click.Parameter, text: str) -> str:
+    try:
+        if text and quantity.units(text) <= 0:
+            raise click.BadParameter("it must be greater than zero")
+    except ValueError:
+        raise click.BadParameter(f"{text!r} is not a size such as 10Gi") from None
+    return text
+
+
+@volume.command()
+@click.argument("name")
+@click.option("--claim", default="", help="The claim to create or bind.  [default: the volume's previous claim]")
+@click.option("--size", default="", callback=_size, help="The claim's size, such as 10Gi.  [default: the volume's]")
+@_node_option
+@format_option
+@click.pass_obj
+def adopt(session: Session, name: str, claim: str, size: str, node: str, output: str) -> None:
+    """Bind an orphaned or released volume to a claim, keeping its data.
+
+    \b
+    Examples:
+      steer volume adopt pvc-3f2a --claim data -n shop
+    """
+    selected = _select(session, name, node, orphans_first=True)
+    namespace, _, previous = selected.claim.rpartition("/")
+    if session.explicit_namespace or not namespace:
+        namespace = session.namespace
+    if not (claim := claim or previous):
+        raise click.ClickException(f"the previous claim of {selected.name} is not recorded: specify one with --claim")
+    adopted = _run(session, lambda client: recovery.adopt(client, selected, namespace, claim, size))
+    key = f"{namespace}/{claim}"
+    _report(output, f"volume/{adopted} adopted by claim {key}", volume=adopted, claim=key, node=selected.node)
+
+
+@volume.command()
+@click.argument("name", metavar="CLAIM|VOLUME")
+@click.option("--claim", default="", help="The claim to create.  [default: the deleted claim's name]")
+@format_option
+@click.pass_obj
+def restore(session: Session, name: str, claim: str, output: str) -> None:
+    """Bring a deleted volume back from the trash, with a new claim.
+
+    The claim is created in the volume's namespace. An administrator can choose another namespace with -n.
+
+    \b
+    Examples:
+      steer volume restore data -n shop
+      steer volume restore shop/data --claim recovered -n rescue
+    """
+
+    async def work(client: AsyncClient) -> tuple[Volume, str]:
+        trashed = await list_trash(client, session.namespace)
+        source = await trash.without_kind(client, trashed, name, session.namespace)
+        if not recovery.matching(trashed, source, session.namespace):
+            namespace = (
+                session.namespace if session.explicit_namespace else source.rpartition("/")[0] or session.namespace
+            )
+            if done := await trash.already_restored(client, source, namespace, claim):
+                return done, done.claim
+        selected = trash.select(trashed, source, session.namespace)
+        key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
+        if problem := await trash.node_problem(client, selected):
+            print_warnings([f"{problem}, so pods cannot use the data until that node is back"])
+        return selected, key
+
+    selected, key = _run(session, work)
+    text = f"volume/{selected.name} {'restored' if selected.trashed else 'is already restored'} as claim {key}"
+    _report(output, text, volume=selected.name, claim=key, node=selected.node)
+
+
+@volume.command("trash")
+@click.option(
+    "--period", metavar="DURATION", help="How long to keep deleted volumes, such as 3d or 12h. 0 turns the trash off."
+)
+@format_option
+@click.pass_obj
+def trash_(session: Session, period: str | None, output: str) -> None:
+    """Show or set how long the cluster keeps the data of deleted volumes.
+
+    The annotation steersman.io/trash-period on a StorageClass overrides this period. Volumes that are already in the
+    trash keep their expiration time.
+
+    \b
+    Examples:
+      steer volume trash --period 72h
+    """
+    try:
+        if period is not None:
+            _run(session, lambda client: trash.set_period(client, period))
+        settings = session.run(lambda client: client.get(Namespace, SETTINGS_NAMESPACE))
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        raise click.ClickException(
+            "the trash period is a setting of the whole cluster, so ask an administrator. `steer volume list` shows "
+            f"your namespace's trash, and when each volume expires.\n{error.message}"
+        ) from None
+    current = settings.metadata.annotations.get(PERIOD, "0")
+    text = "The trash is off. Turn it on with `steer volume trash --period 72h`."
+    if current != "0":
+        text = f"Deleted volumes stay in the trash for {current}, unless their StorageClass has its own period."
+    _report(output, text, period=current)
+
+
+@volume.command()
+@click.argument("name")
+@_node_option
+@_yes_option
+@format_option
+@click.pass_obj
+def delete(session: Session, name: str, node: str, yes: bool, output: str) -> None:
+    """Erase the data of a trashed, orphaned or released volume at once. This cannot be undone.
+
+    \b
+    Examples:
+      steer volume delete pvc-3f2a
+    """
+    listing = _visible_listing(session, node)
+    if recovery.matching(listing.trash, name, session.namespace):
+        _run(session, lambda client: trash.check_no_live_claim(client, name, session.namespace))
+        unclaimed = [entry for entry in listing.volumes if entry.status in recovery.UNCLAIMED]
+        try:
+            selected = trash.select([*listing.trash, *unclaimed], name, session.namespace)
+        except recovery.VolumeError as error:
+            raise click.ClickException(str(error)) from None
+    else:
+        selected = _select_from(listing, name, session.namespace, orphans_first=True)
+    if selected.trashed or selected.status in recovery.UNCLAIMED:
+        place = f"{selected.path} on {selected.node or 'the shared storage'}"
+        _confirm(f"Delete the {selected.status.lower()} data in {place}?", yes=yes)
+    _run(session, lambda client: (trash.erase if selected.trashed else recovery.delete)(client, selected))
+    _report(output, f"volume/{selected.name} deleted", volume=selected.name, node=selected.node)
+
+
+@volume.command("accept-loss")
+@click.argument("name", metavar="CLAIM|VOLUME")
+@click.option("--to", "target", default="", help="The new node, if the volume's node has left the cluster.")
+@format_option
+@click.pass_obj
+def accept_loss(session: Session, name: str, target: str, output: str) -> None:
+    """Continue with an empty volume when a claim's data is missing.
+
+    The claim is kept, and the pods that wait for it start. Nothing is deleted.
+
+    \b
+    Examples:
+      steer volume accept-loss data -n shop --to node-2
+    """
+    is_named = partial(recovery.is_named, names=[name], namespace=session.namespace)
+    session.run(lambda client: replacement.resume(client, is_named))
+    selected = _select(session, name, "", orphans_first=False)
+    node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
+    text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
+    _report(output, text, volume=selected.name, claim=selected.claim, node=node)
+
+
+@volume.command()
+@click.argument("names", metavar="[CLAIM|VOLUME]...", nargs=-1)
+@click.option("--from", "source", default="", metavar="NODE", help="Move all volumes of this node.")
+@click.option("--to", "target", default="", metavar="NODE", help="The new node.  [default: the first schedulable node]")
+@format_option
+@click.pass_obj
+@on_interrupt(
+    "No data was lost: each volume is complete on its old node or on its new node. `steer volume list` shows where, and "
+    "any orphaned copy. Run the command again to move the rest."
+)
+def move(session: Session, names: tuple[str, ...], source: str, target: str, output: str) -> None:
+    """Move volumes with their data to another node. The claims stay as they are.
+
+    No pod may use the volumes meanwhile: drain their node or scale the workload to 0 first. Move all claims of a pod
+    to the same node.
+
+    \b
+    Examples:
+      steer volume move data-db-0 --to node-2
+      steer volume move --from node-1
+    """
+    if bool(names) == bool(source):
+        raise click.UsageError("name the claims to move, or a node with --from")
+    with transfer_progress() as progress:
+        resumed = _run(session, lambda client: moving.resume(client, names, session.namespace, source, progress))
+    if resumed and not target:
+        target = resumed[0].node
+    volumes = _listing(session, source).volumes
+
+    async def move_all(client: AsyncClient) -> dict[str, list[dict[str, str]]]:
+        selected = [
+            recovery.select(volumes, name, session.namespace, orphans_first=False) for name in dict.fromkeys(names)
+        ]
+        nodes = {node.name: node for node in (await client.list(Node)).items}
+        if source:
+            placement.ready_node(nodes, source)
+            selected = at_risk(volumes)
+        sources = {entry.node for entry in selected}
+        others = {name: node for name, node in nodes.items() if name not in sources}
+        node = placement.ready_node(nodes, target or placement.schedulable(others)[0])
+        result: dict[str, list[dict[str, str]]] = {"moved": [], "unchanged": [], "failed": []}
+        for entry in resumed:
+            origin = moving.moved_from(entry.document)
+            result["moved"].append({"volume": entry.name, "claim": entry.claim, "from": origin, "to": entry.node})
+        finished = {entry.name for entry in resumed if entry.node == node.name}
+        selected = [entry for entry in selected if entry.name not in finished]
+        with transfer_progress() as progress:
+            for entry in selected:
+                report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node.name}
+                try:
+                    if entry.node != node.name:
+                        await moving.move(client, entry, node, progress)
+                    result["moved" if entry.node != node.name else "unchanged"].append(report)
+                except recovery.VolumeError as error:
+                    result["failed"].append(report | {"reason": str(error)})
+        return result
+
+    result = _run(session, move_all)
+    if output == "json":
+        print_json(result)
+    else:
+        for report in result["moved"]:
+            print_line(f"volume/{report['volume']} moved from {report['from']} to {report['to']}")
+        for report in result["unchanged"]:
+            print_line(f"volume/{report['volume']} is already on {report['to']}")
+        if not any(result.values()):
+            click.echo(f"No local volumes found on {source}.", err=True)
+    for report in result["failed"]:
+        print_line(f"error: moving {report['claim'] or report['volume']} failed: {report['reason']}", err=True)
+    sys.exit(1 if result["failed"] else 0)
+
+
+@volume.command("check-removal")
+@click.argument("node")
+@click.option("--override-hint", default=NO_HINT, hidden=True)
+@format_option
+@click.pass_obj
+def check_removal(session: Session, node: str, override_hint: str, output: str) -> None:
+    """Check whether a node's disk can be erased without losing volumes.
+
+    The exit code is 1 if data would be lost.
+
+    \b
+    Examples:
+      steer volume check-removal node-1
+    """
+    listing = _listing(session, node)
+    print_warnings(removal.trash_warnings(listing))
+    refusal = removal.refusal(node, listing, "" if override_hint == NO_HINT else override_hint)
+    if output == "json":
+        print_json({"node": node, "removable": not refusal, "message": refusal})
+    else:
+        print_line(refusal or f"{node} has no volumes with data", err=bool(refusal))
+    sys.exit(1 if refusal else 0)

@@ -1,0 +1,289 @@
+"""`compose exec`, `compose run` and `compose cp`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import shlex
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.transport import Duplex
+from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.apps.compose.images import build_services
+from steersman_cli.commands.apps.compose.invocation import Invocation, index_option
+from steersman_cli.compose import _oneoff, _transfer
+from steersman_cli.compose._states import Container
+from steersman_cli.compose.containers import command_in
+from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.framework.output import format_option, print_json, print_line, print_warnings
+from steersman_cli.framework.terminal import run_stream
+from steersman_common.terminal import printable
+
+_VOLUME: Final = re.compile(r"(?:(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):)?(?P<target>/[^:]*)(?::(?P<mode>[\w,]+))?")
+_PORT: Final = re.compile(
+    r"(?:(?:(?P<host_ip>[\d.]+):)?(?P<published>\d+):)?(?P<target>\d+)(?:/(?P<protocol>tcp|udp))?"
+)
+
+
+def _process_options(command: Any) -> Any:
+    """The options that `exec` and `run` share."""
+    for option in (
+        click.option("-w", "--workdir", default="", help="Working directory of the command."),
+        click.option("-e", "--env", multiple=True, metavar="NAME[=VALUE]", help="Set a variable. Can be repeated."),
+        click.option(
+            "-t", "--tty", is_flag=True, expose_value=False, help="Allocate a TTY. This is the default in a terminal."
+        ),
+        click.option(
+            "-i", "--interactive/--no-interactive", default=True, help="Pass standard input on. This is the default."
+        ),
+        click.option("-T", "--no-tty", "--no-TTY", "no_tty", is_flag=True, help="Do not allocate a TTY."),
+    ):
+        command = option(command)
+    return command
+
+
+def _environment(settings: Sequence[str]) -> dict[str, str | None]:
+    """A name without a value takes the value that it has here."""
+    pairs = (setting.partition("=") for setting in settings)
+    return {name: value if equals else os.environ.get(name) for name, equals, value in pairs}
+
+
+def _uses_terminal(flags: dict[str, Any]) -> bool:
+    return flags["interactive"] and not flags["no_tty"] and sys.stdin.isatty() and sys.stdout.isatty()
+
+
+@click.command("exec", context_settings={"allow_interspersed_args": False})
+@_process_options
+@click.option("-u", "--user", hidden=True)
+@index_option
+@click.argument("service")
+@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.pass_obj
+def exec_in(invocation: Invocation, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
+    """Execute a command in a service's container.
+
+    \b
+    Examples:
+      steer compose exec -it db psql
+      steer compose exec -T -e DEBUG=1 web cat /etc/hosts
+    """
+    invocation.select([service])
+    if flags["user"] not in (None, invocation.project.services[service].get("user")):
+        raise click.ClickException(
+            "--user is not supported: a command runs as its container's user. Use `steer compose run --rm --user "
+            f"{flags['user']} {service} ...`, which starts another container with the same volumes"
+        )
+    words = command_in(command[1:] if command[0] == "--" else command, _environment(flags["env"]), flags["workdir"])
+    stdin, terminal = flags["interactive"], _uses_terminal(flags)
+
+    async def work(client: AsyncClient) -> int:
+        pod = (await invocation.running(client, service, flags["index"]))[0].pod
+        start = pb.ExecStart(
+            namespace=pod.namespace,
+            pod=pod.name,
+            container=pod.spec.containers[0].name,
+            command=words,
+            stdin=stdin,
+            stdout=True,
+            stderr=not terminal,
+            tty=terminal,
+        )
+        try:
+            return await run_stream(await client.exec(start), stdin=stdin, terminal=terminal)
+        except ApiError as error:
+            if not error.message.startswith("error executing command"):
+                raise
+            click.echo(printable(error.message), err=True)
+            return 127 if re.search("not found|no such file", error.message) else 126  # as shells and Docker do
+
+    return invocation.run(work)
+
+
+@click.command(context_settings={"allow_interspersed_args": False})
+@_process_options
+@click.option("--rm", is_flag=True, help="Remove the container when it exits.")
+@click.option("-d", "--detach", is_flag=True, help="Run in the background, and print the pod's name.")
+@click.option("--name", default="", help="Name of the pod.")
+@click.option("-u", "--user", help="Run as this user name or ID.")
+@click.option("--entrypoint", help="Replace the image's entrypoint. An empty value removes it.")
+@click.option(
+    "-v",
+    "--volume",
+    multiple=True,
+    metavar="SOURCE:TARGET[:ro]",
+    help="Mount a path or a named volume. Can be repeated.",
+)
+@click.option("-p", "--publish", multiple=True, metavar="PORT:CONTAINER_PORT", help="Publish a port. Can be repeated.")
+@click.option("-P", "--service-ports", is_flag=True, help="Publish the service's ports.")
+@click.option("--no-deps", is_flag=True, help="Do not start the service's dependencies.")
+@click.option("--build", is_flag=True, help="Rebuild images before starting.")
+@click.option("--remove-orphans", is_flag=True, help="Remove services that are no longer in the Compose file.")
+@format_option
+@click.argument("service")
+@click.argument("command", nargs=-1, type=click.UNPROCESSED)
+@click.pass_obj
+def run(invocation: Invocation, /, service: str, command: tuple[str, ...], **flags: Any) -> int:
+    """Run a command in a new container of a service, and exit with the command's exit code.
+
+    The service's dependencies are started first.
+
+    \b
+    Examples:
+      steer compose run --rm web python manage.py migrate
+      steer compose run --rm --no-deps --entrypoint sh web
+    """
+    if flags["rm"] and flags["detach"]:
+        raise click.UsageError("--rm and --detach cannot be used together: `steer compose down` removes the container")
+    invocation.select([service])
+    selected = [service] if flags["no_deps"] else invocation.project.with_dependencies([service])
+    build_services(invocation, selected, rebuild=flags["build"])
+    terminal = _uses_terminal(flags) and not flags["detach"]
+    overrides = _overrides(invocation.project.services[service], command, flags) | {"tty": terminal}
+    project = _oneoff.with_overrides(invocation.project, service, overrides)
+    conversion, local = invocation.converted(project, selected), invocation.is_local
+    options = UpOptions(
+        wait=False, no_deps=flags["no_deps"], remove_orphans=flags["remove_orphans"], only_dependencies=True
+    )
+
+    async def work(client: AsyncClient) -> int:
+        runner = invocation.runner(client)
+        await runner.up(conversion, project, [service], START_TIMEOUT_S, options)
+        await runner.check_mounts(conversion, service)
+        stdin = flags["interactive"] and not flags["detach"]
+        name = await _oneoff.create(client, project, conversion, service, name=flags["name"], stdin=stdin, local=local)
+        try:
+            container = await _oneoff.wait(client, conversion.namespace, name, ("running", "exited"))
+            if flags["detach"]:
+                print_json({"name": name}) if flags["output"] == "json" else print_line(name)
+                return 0
+            await _relay(client, container, stdin=stdin, terminal=terminal)
+            return (await _oneoff.wait(client, conversion.namespace, name, ("exited",))).exit_code or 0
+        except asyncio.CancelledError:  # Ctrl-C, which Docker passes on to the container
+            flags["rm"] = True
+            raise
+        finally:
+            if flags["rm"]:
+                await invocation.remover(client).delete("pods", name, wait=True)
+
+    return invocation.run(work)
+
+
+def _overrides(service: dict[str, Any], command: Sequence[str], flags: dict[str, Any]) -> dict[str, Any]:
+    """The keys of a service that the flags of `run` replace."""
+    keys: dict[str, Any] = {
+        "environment": (service.get("environment") or {}) | _environment(flags["env"]),
+        "user": flags["user"] or service.get("user"),
+        "working_dir": flags["workdir"] or service.get("working_dir"),
+        "volumes": [*(service.get("volumes") or ()), *map(_mount, flags["volume"])],
+        "ports": [*((service.get("ports") or ()) if flags["service_ports"] else ()), *map(_port, flags["publish"])],
+    }
+    if flags["entrypoint"] is not None:
+        keys |= {"entrypoint": shlex.split(flags["entrypoint"]), "command": []}
+    return keys | ({"command": list(command)} if command else {})
+
+
+def _mount(text: str) -> dict[str, Any]:
+    if (match := _VOLUME.fullmatch(text)) is None:
+        raise click.BadParameter(f"{text!r} is not SOURCE:TARGET[:ro] with an absolute TARGET", param_hint="--volume")
+    source = match["source"] or ""
+    mount = {"target": match["target"], "read_only": "ro" in (match["mode"] or "").split(",")}
+    if re.fullmatch(r"(\w[\w.-]*)?", source):
+        return mount | {"type": "volume", "source": source}
+    return mount | {"type": "bind", "source": str(Path(source).expanduser().resolve()), "bind": {}}
+
+
+def _port(text: str) -> dict[str, str]:
+    if (match := _PORT.fullmatch(text)) is None:
+        raise click.BadParameter(f"{text!r} is not [ADDRESS:]PORT:CONTAINER_PORT[/udp]", param_hint="--publish")
+    return {key: value for key, value in match.groupdict().items() if value}
+
+
+@dataclass(slots=True)
+class _Attachment:
+    """A stream that notes whether any output has arrived."""
+
+    duplex: Duplex
+    has_output: bool = False
+
+    async def send(self, frame: Any) -> None:
+        await self.duplex.send(frame)
+
+    async def receive(self) -> Any:
+        frame = await self.duplex.receive()
+        self.has_output |= frame is not None and bool(frame.stdout or frame.stderr)
+        return frame
+
+    def cancel(self) -> None:
+        self.duplex.cancel()
+
+
+async def _relay(client: AsyncClient, container: Container, *, stdin: bool, terminal: bool) -> None:
+    """Relay a container's streams from its start. If it has exited already, its log has them."""
+    pod = container.pod
+    where: dict[str, Any] = {"namespace": pod.namespace, "pod": pod.name, "container": pod.spec.containers[0].name}
+    if stdin and container.state == "running":
+        start = pb.AttachStart(**where, stdin=True, stdout=True, stderr=not terminal, tty=terminal)
+        attachment = _Attachment(await client.attach(start))
+        try:
+            await run_stream(attachment, stdin=True, terminal=terminal)
+        except ApiError as error:
+            # A container that exits meanwhile causes a refusal, or an error of the input that was being sent.
+            if attachment.has_output or error.reason not in ("InternalError", "BadRequest"):
+                raise
+        else:
+            return
+
+    async def copy(stream: str, out: Any) -> None:
+        async for response in client.logs(pb.LogsRequest(**where, follow=True, stream=stream)):
+            out.write(response.data)
+            out.flush()
+
+    await asyncio.gather(copy("Stdout", sys.stdout.buffer), copy("Stderr", sys.stderr.buffer))
+
+
+@click.command()
+@click.option("-a", "--archive", is_flag=True, help="Keep the owners of files that are copied into a container.")
+@index_option
+@format_option
+@click.argument("source")
+@click.argument("target")
+@click.pass_obj
+def cp(invocation: Invocation, source: str, target: str, archive: bool, index: int | None, output: str) -> None:
+    """Copy files between this machine and a service's containers.
+
+    A path in a container is written SERVICE:PATH. A SOURCE that ends in `/.` stands for a directory's contents. The
+    image must contain `tar`.
+
+    \b
+    Examples:
+      steer compose cp site web:/srv
+      steer compose cp db:/tmp/dump.sql .
+    """
+    remote = [match for text in (source, target) if (match := re.fullmatch(r"(\w[\w.-]*):(?!\\)(.+)", text))]
+    if len(remote) != 1 or "-" in (source, target):
+        raise click.UsageError("one of SOURCE and TARGET must be SERVICE:PATH, and the other a path on this machine")
+    (service,), path = invocation.select([remote[0][1]]), str(PurePosixPath("/", remote[0][2]))
+    contents = source.endswith(("/.", "\\.")) or source == "."
+
+    async def work(client: AsyncClient) -> list[str]:
+        pods = [container.pod.name for container in await invocation.running(client, service, index)]
+        if remote[0].string == source:
+            skipped = await _transfer.copy_out(client, pods[0], path, Path(target), contents=contents)
+            print_warnings(f"skipping {name}: only regular files and directories are copied out" for name in skipped)
+            return pods[:1]
+        for pod in pods:
+            await _transfer.copy_in(client, pod, Path(source), path, contents=contents, owners=archive)
+        return pods
+
+    pods = invocation.run(work)
+    if output == "json":
+        print_json({"containers": pods})

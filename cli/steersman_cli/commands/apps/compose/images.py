@@ -1,0 +1,98 @@
+"""`compose build` and `compose pull`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+from steersman_cli.commands.apps.compose.invocation import Invocation, say
+from steersman_cli.commands.apps.image import copy_errors, node_platforms
+from steersman_cli.compose.builds import build_images
+from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.images import copying
+from steersman_cli.images.buildah import BuildError
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images.platforms import Platform
+from steersman_common.images.reference import parse
+
+
+def build_services(invocation: Invocation, services: Sequence[str], *, rebuild: bool) -> list[str]:
+    """Build the images of these services that the cluster lacks, or all with `rebuild`. Returns their names."""
+    always = [name for name in services if rebuild or invocation.project.services[name].get("pull_policy") == "build"]
+    missing = [name for name in services if name not in always]
+    try:
+        return [
+            image
+            for names, again in ((always, True), (missing, False))
+            if any("build" in invocation.project.services[name] for name in names)
+            for image in build_images(invocation.project, invocation.cluster, names, rebuild=again, say=say)
+        ]
+    except BuildError as error:
+        raise click.ClickException(str(error)) from None
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("--no-cache", is_flag=True, help="Do not use cached layers.")
+@click.option("--pull", "pull_bases", is_flag=True, help="Pull newer versions of the base images.")
+@format_option
+@click.pass_obj
+def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pull_bases: bool, output: str) -> None:
+    """Build the images of services that have a `build` section.
+
+    \b
+    Examples:
+      steer compose build web
+    """
+    selected = invocation.select(services)
+    flags = {key: True for key, given in (("no_cache", no_cache), ("pull", pull_bases)) if given}
+    for name in selected:
+        if section := invocation.project.services[name].get("build"):
+            invocation.project = invocation.project.with_service(name, build=section | flags)
+    _print_images(build_services(invocation, selected, rebuild=True), "built", output)
+
+
+def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
+    """Copy the images of these services into the cluster, except those that are built here. Returns their names."""
+    images: dict[str, list[Platform]] = {}
+    of_nodes = node_platforms(invocation.session)
+    for name in services:
+        service = invocation.project.services[name]
+        if "build" in service or service.get("pull_policy") == "never":
+            say(f"service/{name} skipped: its image is {'built here' if 'build' in service else 'never pulled'}")
+        else:
+            platforms = [Platform.parse(service["platform"])] if service.get("platform") else of_nodes
+            images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))
+    with copy_errors(), ClusterRegistry.of(invocation.cluster) as registry:
+        for image, platforms in images.items():
+            copying.pull(parse(image), registry, platforms, say)
+    return list(images)
+
+
+def _print_images(names: Sequence[str], verb: str, output: str) -> None:
+    if output == "json":
+        print_json({"images": names})
+        return
+    for name in names:
+        print_line(f"image/{name} {verb}")
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("--include-deps", is_flag=True, help="Also pull the images of the services' dependencies.")
+@format_option
+@click.pass_obj
+def pull(invocation: Invocation, services: tuple[str, ...], include_deps: bool, output: str) -> None:
+    """Copy the services' images from their registries into the cluster.
+
+    The next `up` replaces the containers whose image has changed.
+
+    \b
+    Examples:
+      steer compose pull
+      steer compose pull db
+    """
+    selected = invocation.select(services)
+    selected = invocation.project.with_dependencies(selected) if include_deps else selected
+    _print_images(pull_services(invocation, selected), "pulled", output)

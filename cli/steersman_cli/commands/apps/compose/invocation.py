@@ -1,0 +1,171 @@
+"""The project and the cluster that the options of `steer compose` select."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import click
+
+from steersman import config as configuration
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.kubeconfig import server_of
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_cli.compose import _states
+from steersman_cli.compose import project as projects
+from steersman_cli.compose._removal import Remover
+from steersman_cli.compose.builds import digests
+from steersman_cli.compose.convert import Conversion, convert
+from steersman_cli.compose.project import Project, ProjectError
+from steersman_cli.compose.running import ProjectRunner, StartError
+from steersman_cli.compose.storage import object_name
+from steersman_cli.framework.output import print_line, print_warnings
+from steersman_cli.framework.session import R, Session
+from steersman_common.localvolumes import SELECTED_NODE, node_of
+
+
+def say(text: str) -> None:
+    """Print progress."""
+    print_line(text, err=True)
+
+
+@dataclass
+class Invocation:
+    """One run of `steer compose`. `named` are the services on its command line."""
+
+    session: Session
+    files: tuple[Path, ...]
+    name: str
+    profiles: tuple[str, ...]
+    env_files: tuple[Path, ...]
+    named: tuple[str, ...] = ()
+
+    def select(self, services: Sequence[str]) -> tuple[str, ...]:
+        """The named services, or all enabled ones. Call it first, because naming a service enables it."""
+        self.named = tuple(services)
+        for name in services:
+            if name not in self.project.services:
+                raise click.ClickException(
+                    f"no such service: {name}; the project's services are {', '.join(self.project.all_services)}"
+                )
+        return self.named or tuple(self.project.services)
+
+    @cached_property
+    def project(self) -> Project:
+        try:
+            return projects.load(
+                self.files, name=self.name, profiles=self.profiles, env_files=self.env_files, services=self.named
+            )
+        except ProjectError as error:
+            raise click.ClickException(str(error)) from None
+
+    @cached_property
+    def cluster(self) -> configuration.ClusterConfig:
+        return replace(configuration.load(self.session.config, self.session.cluster), namespace=self.namespace)
+
+    @cached_property
+    def namespace(self) -> str:
+        """The command line's namespace, or else the project's own, or the context's if the user has no role in that."""
+        if self.session.explicit_namespace:
+            return self.session.namespace
+        own = object_name(self.project.name)
+        with suppress(configuration.ConfigError, ApiError):  # the command itself reports these
+            context = configuration.load(self.session.config, self.session.cluster).namespace
+            if context not in ("default", own) and not self.session.run(lambda client: _may_list_pods(client, own)):
+                return context
+        return own
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the cluster is a lab on this machine."""
+        cluster = configuration.load(self.session.config, self.session.cluster)
+        return (urlsplit(server_of(cluster)).hostname or "").startswith("127.")
+
+    def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
+        """Run `work` with a client for the project's namespace."""
+        self.session.namespace = self.namespace
+        try:
+            return self.session.run(work)
+        except StartError as error:
+            raise click.ClickException(str(error)) from None
+
+    def converted(self, project: Project, services: Sequence[str]) -> Conversion:
+        """Convert a project for the cluster as it is now, and warn about the keys of `services` that differ."""
+        built, claims = digests(project, self.cluster), self.run(self._claims)
+        return converted(project, services, local=self.is_local, namespace=self.namespace, built=built, claims=claims)
+
+    async def _claims(self, client: AsyncClient) -> dict[str, str]:
+        """The namespace's claims, each with the node that has its data, or ""."""
+        nodes = {}
+        for claim in (await client.list(PersistentVolumeClaim, self.namespace)).items:
+            nodes[claim.name] = claim.metadata.annotations.get(SELECTED_NODE, "")
+            with suppress(ApiError):  # few users may read volumes, which know better after a move
+                if claim.spec.volume_name:
+                    nodes[claim.name] = node_of(await client.get(PersistentVolume, claim.spec.volume_name))
+        return nodes
+
+    def runner(self, client: AsyncClient) -> ProjectRunner:
+        return ProjectRunner(client, self.project.name, self.namespace, say)
+
+    def remover(self, client: AsyncClient) -> Remover:
+        return Remover(client, self.project.name, self.namespace, say)
+
+    async def containers(self, client: AsyncClient) -> list[_states.Container]:
+        """The project's containers, by service and then by age."""
+        containers = await _states.containers(client, self.namespace, self.project.name)
+        return sorted(containers, key=lambda own: (own.service, own.pod.metadata.creation_timestamp, own.pod.name))
+
+    async def running(self, client: AsyncClient, service: str, index: int | None = None) -> list[_states.Container]:
+        """The running containers of a service, or the one with this number. Raises click.ClickException if none runs."""
+        containers = [
+            own
+            for own in await self.containers(client)
+            if own.service == service and own.state == "running" and not own.is_one_off
+        ]
+        if not containers:
+            raise click.ClickException(f"service {service} is not running: start it with `steer compose up`")
+        if index is not None and index > len(containers):
+            raise click.ClickException(f"service {service} has no container {index}: {len(containers)} are running")
+        return containers if index is None else [containers[index - 1]]
+
+
+def converted(
+    project: Project,
+    services: Sequence[str],
+    *,
+    local: bool,
+    namespace: str,
+    built: dict[str, str] | None = None,
+    claims: dict[str, str] | None = None,
+) -> Conversion:
+    """Convert a project, and warn about keys that differ from Docker, except those of other services."""
+    try:
+        conversion = convert(project, local=local, namespace=namespace, built=built, claims=claims)
+    except OSError as error:
+        raise click.ClickException(f"{error.filename}: {error.strerror}") from None
+    except ProjectError as error:
+        raise click.ClickException(str(error)) from None
+    for notes, verdict in ((conversion.left_out, " has no effect"), (conversion.changed, "")):
+        for path, why in notes:
+            if services and (path[0] != "services" or path[1] in services):
+                place = project.line(*path)
+                print_warnings([f"{place + ': ' if place else ''}{'.'.join(path)}{verdict}: {why}"])
+    return conversion
+
+
+async def _may_list_pods(client: AsyncClient, namespace: str) -> bool:
+    spec = {"resourceAttributes": {"verb": "list", "resource": "pods", "namespace": namespace}}
+    review = await client.create(
+        {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
+    )
+    return bool(review["status"].get("allowed"))
+
+
+index_option = click.option(
+    "--index", type=click.IntRange(1), help="Which container of a service with several replicas, counted from 1."
+)

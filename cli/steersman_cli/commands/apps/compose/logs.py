@@ -1,0 +1,178 @@
+"""`compose logs`, and the log output of `compose up`."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.clock import rfc3339
+from steersman.errors import ApiError
+from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.compose._states import Container
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.output import print_warnings
+
+LOOK_S: Final = 0.5  # between looks for new containers
+LAST_LINES_S: Final = 0.5  # for the output of containers that still run when `up` ends
+
+
+@dataclass(frozen=True, slots=True)
+class LogStyle:
+    """Which lines are printed, and how. `tail` -1 means all."""
+
+    tail: int = -1
+    since_seconds: int | None = None
+    since_time: str = ""
+    timestamps: bool = False
+    prefix: bool = True
+
+
+class LogFollower:
+    """Prints the logs of services, also of containers that start or restart later."""
+
+    def __init__(self, invocation: Invocation, client: AsyncClient, services: Sequence[str], style: LogStyle) -> None:
+        self._invocation = invocation
+        self._client = client
+        self._services = services
+        self._style = style
+        self._readers: dict[tuple[str, int], asyncio.Task[None]] = {}  # by pod and restart count
+        self._ended: list[asyncio.Task[None]] = []  # those whose container had exited at the last look
+
+    async def print_once(self) -> None:
+        for label, container in await self._started():
+            await self._read(label, container, follow=False, tail=self._style.tail)
+
+    async def skip_history(self) -> None:
+        """Follow the existing containers from now on."""
+        await self._look(tail=0)
+
+    async def follow(self) -> None:
+        """Print logs until cancelled."""
+        tail = self._style.tail
+        while True:
+            await self._look(tail)
+            tail = -1
+            await asyncio.sleep(LOOK_S)
+
+    async def finish(self) -> None:
+        """Print the rest of the logs of containers that have exited."""
+        await self._look(tail=-1)
+        await asyncio.gather(*self._ended)
+        if self._readers:
+            await asyncio.wait(self._readers.values(), timeout=LAST_LINES_S)
+        for reader in self._readers.values():
+            reader.cancel()
+
+    async def _look(self, tail: int) -> None:
+        self._ended = []
+        for label, container in await self._started():
+            key = container.pod.uid, container.status.restart_count
+            if key not in self._readers:
+                self._readers[key] = asyncio.create_task(self._read(label, container, follow=True, tail=tail))
+            if container.state == "exited":
+                self._ended.append(self._readers[key])
+        for reader in self._readers.values():
+            if reader.done():
+                reader.result()  # raises if the output is closed
+
+    async def _started(self) -> list[tuple[str, Container]]:
+        """The containers that have a log, each with a name such as `web-1`."""
+        containers = [own for own in await self._invocation.containers(self._client) if not own.is_one_off]
+        return [
+            (f"{service}-{number}", container)
+            for service in self._services
+            for number, container in enumerate((own for own in containers if own.service == service), 1)
+            if container.status.state.running or container.exit_code is not None
+        ]
+
+    async def _read(self, label: str, container: Container, *, follow: bool, tail: int) -> None:
+        style, pod = self._style, container.pod
+        request = pb.LogsRequest(
+            namespace=pod.namespace,
+            pod=pod.name,
+            container=pod.spec.containers[0].name,
+            follow=follow,
+            timestamps=style.timestamps,
+            since_time=style.since_time,
+            since_seconds=style.since_seconds,
+            tail_lines=tail if tail >= 0 else None,
+        )
+        width = max(map(len, self._services)) + len("-1")
+        prefix = f"{label:{width}}  | ".encode() if style.prefix else b""
+        try:
+            async for response in self._client.logs(request):
+                lines = response.data.removesuffix(b"\n").split(b"\n") if response.data else ()
+                sys.stdout.buffer.write(b"".join(prefix + line + b"\n" for line in lines))
+                sys.stdout.buffer.flush()
+        except ApiError as error:
+            if error.reason != "NotFound":  # the pod was removed meanwhile
+                print_warnings([f"cannot read the log of {label}: {error.message}"])
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("-f", "--follow", is_flag=True, help="Stream new log lines as they are written.")
+@click.option(
+    "-n",
+    "--tail",
+    type=str,
+    default=-1,
+    metavar="NUMBER",
+    help="Number of recent lines to show of each container. -1 or `all` shows all.",
+)
+@click.option(
+    "--since",
+    default="",
+    help="Show only logs after a time, such as 2026-01-02T13:23:37Z, or newer than a duration, such as 42m.",
+)
+@click.option("-t", "--timestamps", is_flag=True, help="Include a timestamp on each line.")
+@click.option("--no-log-prefix", is_flag=True, help="Do not prefix each line with its container's name.")
+@click.option(
+    "--no-color", is_flag=True, expose_value=False, help="Accepted for compatibility. The output has no colours."
+)
+@click.pass_obj
+def logs(
+    invocation: Invocation,
+    services: tuple[str, ...],
+    follow: bool,
+    tail: str,
+    since: str,
+    timestamps: bool,
+    no_log_prefix: bool,
+) -> None:
+    """Print the logs of services.
+
+    \b
+    Examples:
+      steer compose logs --follow --tail 20 web
+      steer compose logs --since 10m
+    """
+    if tail != "all" and not tail.removeprefix("-").isdecimal():
+        raise click.BadParameter(f"{tail!r} is neither a number nor `all`", param_hint="--tail")
+    since_time = _time(since)
+    since_seconds = max(1, round(seconds_of(since))) if since and not since_time else None
+    style = LogStyle(-1 if tail == "all" else int(tail), since_seconds, since_time, timestamps, not no_log_prefix)
+    selected = invocation.select(services)
+
+    async def work(client: AsyncClient) -> None:
+        follower = LogFollower(invocation, client, selected, style)
+        await (follower.follow() if follow else follower.print_once())
+
+    invocation.run(work)
+
+
+def _time(text: str) -> str:
+    """A date or a Unix time in RFC 3339; "" for other text. As with Docker, a time without a zone is local."""
+    with suppress(ValueError, OverflowError):
+        moment = dt.datetime.fromtimestamp(int(text), dt.UTC) if text.isdecimal() else dt.datetime.fromisoformat(text)
+        return rfc3339(moment.astimezone(dt.UTC))
+    return ""

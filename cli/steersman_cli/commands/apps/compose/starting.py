@@ -1,0 +1,260 @@
+"""`compose up`, `compose start` and `compose restart`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman_cli.commands.apps.compose import watch
+from steersman_cli.commands.apps.compose.images import build_services, pull_services
+from steersman_cli.commands.apps.compose.inspection import published_ports
+from steersman_cli.commands.apps.compose.invocation import Invocation, say
+from steersman_cli.commands.apps.compose.logs import LogFollower, LogStyle
+from steersman_cli.commands.apps.compose.stopping import stop_services, timeout_option
+from steersman_cli.compose._states import POLL_S
+from steersman_cli.compose.convert import SERVICE, Conversion
+from steersman_cli.compose.running import START_TIMEOUT_S, UpOptions
+from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.output import print_line, print_warnings
+from steersman_common.cancellation import cancel_and_wait
+
+EVENT_LOOKS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
+# Events that Docker would report as an error of `up`, or that announce a loss of data.
+_REPORTED_EVENTS: Final = ("AllocationFailed", "NoLoadBalancerAddresses", "PortTaken", "ImageVolumeNotKept")
+_CONFLICTS: Final = (
+    ("force_recreate", "no_recreate"),
+    ("renew_anon_volumes", "no_recreate"),
+    ("build", "no_build"),
+    *(
+        (background, foreground)
+        for background in ("detach", "wait")
+        for foreground in ("watch", "exit_code_from", "abort_on_container_exit", "abort_on_container_failure")
+    ),
+)
+
+wait_option = click.option(
+    "--wait",
+    is_flag=True,
+    help="Return when the services are running and healthy, and fail if one exits or is unhealthy.",
+)
+wait_timeout_option = click.option(
+    "--wait-timeout", type=DURATION, default="5m", show_default=True, help="How long to wait for all services to start."
+)
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("-d", "--detach", is_flag=True, help="Run in the background instead of following the logs.")
+@wait_option
+@wait_timeout_option
+@click.option("--build", is_flag=True, help="Rebuild images before starting.")
+@click.option("--no-build", is_flag=True, help="Do not build missing images.")
+@click.option(
+    "--pull",
+    type=click.Choice(["always", "missing", "never"]),
+    help="Pull images before starting.  [default: each service's pull_policy]",
+)
+@click.option("--no-deps", is_flag=True, help="Do not start the services' dependencies.")
+@click.option("--force-recreate", is_flag=True, help="Replace containers even if nothing has changed.")
+@click.option("--no-recreate", is_flag=True, help="Keep existing containers even if their configuration has changed.")
+@click.option("-V", "--renew-anon-volumes", is_flag=True, help="Delete the data of anonymous volumes.")
+@click.option("--remove-orphans", is_flag=True, help="Remove services that are no longer in the Compose file.")
+@click.option(
+    "--scale", multiple=True, metavar="SERVICE=NUMBER", help="Run this many containers of a service. Can be repeated."
+)
+@click.option("--abort-on-container-exit", is_flag=True, help="Stop all services when a container exits.")
+@click.option("--abort-on-container-failure", is_flag=True, help="Stop all services when a container fails.")
+@click.option(
+    "--exit-code-from", metavar="SERVICE", help="Exit with this service's exit code. Implies --abort-on-container-exit."
+)
+@click.option(
+    "-w", "--watch", is_flag=True, help="Update the services when their files change, as `compose watch` does."
+)
+@click.pass_obj
+def up(invocation: Invocation, /, services: tuple[str, ...], **flags: Any) -> int:
+    """Build missing images, and start the services and their dependencies in order.
+
+    Only containers whose configuration or image has changed are replaced.
+
+    \b
+    Examples:
+      steer compose up --detach
+      steer compose up --wait --remove-orphans
+      steer compose up --build --scale worker=3 worker
+    """
+    for first, second in _CONFLICTS:
+        if flags[first] and flags[second]:
+            raise click.UsageError(f"--{first} and --{second} cannot be used together".replace("_", "-"))
+    named = invocation.select(services)
+    selected = named if flags["no_deps"] else invocation.project.with_dependencies(named)
+    if flags["exit_code_from"] not in (None, *selected):
+        raise click.UsageError(f"--exit-code-from: the service {flags['exit_code_from']} is not being started")
+    _scale(invocation, flags["scale"])
+    watcher = watch.Watcher(invocation, selected) if flags["watch"] else None
+    if flags["pull"] == "always":
+        pull_services(invocation, selected)
+    for name in selected if flags["pull"] in ("missing", "never") else ():
+        invocation.project = invocation.project.with_service(name, pull_policy=flags["pull"])
+    if not flags["no_build"]:
+        build_services(invocation, selected, rebuild=flags["build"])
+    conversion = invocation.converted(invocation.project, selected)
+    options = UpOptions(
+        wait=flags["wait"],
+        no_deps=flags["no_deps"],
+        force_recreate=flags["force_recreate"],
+        no_recreate=flags["no_recreate"],
+        renew_anonymous_volumes=flags["renew_anon_volumes"],
+        remove_orphans=flags["remove_orphans"],
+    )
+    if flags["detach"] or flags["wait"]:
+        invocation.run(lambda client: _start(invocation, client, conversion, options, flags["wait_timeout"]))
+        return 0
+    try:
+        return invocation.run(lambda client: _attached(invocation, client, conversion, options, flags, watcher))
+    except KeyboardInterrupt:
+        say("\nStopping the services. Use `up --detach` to leave them running.")
+        invocation.run(lambda client: stop_services(invocation, client, named))
+        return 130
+
+
+def _scale(invocation: Invocation, requests: Sequence[str]) -> None:
+    for request in requests:
+        name, _, number = request.partition("=")
+        if name not in invocation.project.services or not number.isdecimal():
+            raise click.BadParameter(
+                f"{request!r} is not SERVICE=NUMBER with one of the project's services", param_hint="--scale"
+            )
+        deploy = invocation.project.services[name].get("deploy") or {}
+        invocation.project = invocation.project.with_service(name, deploy=deploy | {"replicas": int(number)})
+
+
+async def _start(
+    invocation: Invocation, client: AsyncClient, conversion: Conversion, options: UpOptions, timeout_s: float
+) -> None:
+    """Start the services, and print their published ports and the cluster's warnings about them."""
+    earlier = {container.pod.uid for container in await invocation.containers(client)}
+    await invocation.runner(client).up(conversion, invocation.project, invocation.named, timeout_s, options)
+    warnings = await _warnings(invocation, client, earlier)
+    for port in await published_ports(invocation, client):
+        print_line(str(port))
+    print_warnings(warnings)
+
+
+async def _warnings(invocation: Invocation, client: AsyncClient, earlier: set[str]) -> list[str]:
+    """The `_REPORTED_EVENTS` of the project's pods and Services. `earlier`: the UIDs of pods that are not new."""
+    containers = [container for container in await invocation.containers(client) if not container.pod.deleting]
+    subjects = {container.pod.uid: container.service for container in containers}
+    awaited = subjects.keys() - earlier
+    for service in await invocation.remover(client).objects("services"):
+        subjects[service["metadata"]["uid"]] = service["spec"]["selector"].get(SERVICE, "")
+    for _ in range(EVENT_LOOKS):  # events arrive later than a pod's status, and Started is the last of them
+        events = (await client.list("events", invocation.namespace)).items
+        if awaited <= {event["involvedObject"].get("uid") for event in events if event.get("reason") == "Started"}:
+            break
+        await asyncio.sleep(POLL_S)
+    messages = (
+        f"service {subjects[uid]}: {event['message']}"
+        for event in events
+        if event.get("reason") in _REPORTED_EVENTS and (uid := event["involvedObject"].get("uid")) in subjects
+    )
+    return list(dict.fromkeys(messages))
+
+
+async def _attached(
+    invocation: Invocation,
+    client: AsyncClient,
+    conversion: Conversion,
+    options: UpOptions,
+    flags: dict[str, Any],
+    watcher: watch.Watcher | None,
+) -> int:
+    """Start the services, and print their logs until they have exited or a flag says to stop. Returns the exit code."""
+    project = invocation.project
+    named = invocation.named or tuple(project.services)
+    selected = named if options.no_deps else project.with_dependencies(named)
+    follower = LogFollower(
+        invocation, client, [name for name in named if project.services[name].get("attach", True)], LogStyle()
+    )
+    await follower.skip_history()
+    printing = asyncio.create_task(follower.follow())
+    try:
+        await _start(invocation, client, conversion, options, flags["wait_timeout"])
+        if watcher is not None:
+            await watcher.run(client)
+        on_failure = flags["abort_on_container_failure"]
+        on_exit = flags["abort_on_container_exit"] or (flags["exit_code_from"] and not on_failure)
+        while True:
+            containers = [
+                own for own in await invocation.containers(client) if own.service in named and not own.is_one_off
+            ]
+            ended = [own for own in containers if own.state in ("exited", "restarting")]
+            cause = next((own for own in ended if on_exit or (on_failure and own.exit_code)), None)
+            if cause is not None or all(own.state == "exited" for own in containers):
+                break
+            await asyncio.sleep(POLL_S)
+    finally:
+        await cancel_and_wait(printing)
+        await follower.finish()
+    codes = {own.service: own.exit_code or 0 for own in ended}
+    for name, code in codes.items():
+        say(f"service/{name} exited with code {code}")
+    if cause is None:
+        return codes.get(flags["exit_code_from"], 0)
+    say("Stopping the services.")
+    await stop_services(invocation, client, selected)
+    return codes.get(flags["exit_code_from"] or cause.service, 128 + 15)  # as if the stop had ended it
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@wait_option
+@wait_timeout_option
+@click.pass_obj
+def start(invocation: Invocation, services: tuple[str, ...], wait: bool, wait_timeout: float) -> None:
+    """Start stopped services.
+
+    Changes to the Compose file are not applied: use `up` for that.
+
+    \b
+    Examples:
+      steer compose start web
+    """
+    selected = invocation.select(services)
+    build_services(invocation, invocation.project.with_dependencies(selected), rebuild=False)
+    conversion, options = invocation.converted(invocation.project, ()), UpOptions(wait=wait, no_recreate=True)
+    invocation.run(lambda client: _start(invocation, client, conversion, options, wait_timeout))
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("--no-deps", is_flag=True, help="Do not restart the services that depend on these with `restart: true`.")
+@timeout_option
+@click.pass_obj
+def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, timeout: int | None) -> None:
+    """Restart services by replacing their pods.
+
+    Unlike with Docker, the logs and the files outside volumes are lost.
+
+    \b
+    Examples:
+      steer compose restart web
+    """
+    selected, project = set(invocation.select(services)), invocation.project
+    for name in () if no_deps else project.with_dependencies(project.services):
+        if any(how.get("restart") and other in selected for other, how in project.dependencies(name).items()):
+            selected.add(name)
+    conversion = invocation.converted(project, ())
+
+    async def work(client: AsyncClient) -> list[str]:
+        stopped = await stop_services(invocation, client, selected, timeout)
+        if stopped:
+            options = UpOptions(wait=False, no_deps=True, no_recreate=True)
+            await invocation.runner(client).up(conversion, project, stopped, START_TIMEOUT_S, options)
+        return stopped
+
+    for name in invocation.run(work):
+        print_line(f"service/{name} restarted")

@@ -1,0 +1,88 @@
+"""`compose stop` and `compose down`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import click
+
+from steersman.client import AsyncClient
+from steersman_cli.commands.apps.compose.invocation import Invocation
+from steersman_cli.framework.output import print_line, print_warnings
+
+timeout_option = click.option(
+    "-t",
+    "--timeout",
+    type=click.IntRange(0),
+    help="Seconds that containers get to exit.  [default: their stop_grace_period]",
+)
+
+
+async def stop_services(
+    invocation: Invocation, client: AsyncClient, names: Collection[str], timeout: int | None = None
+) -> list[str]:
+    """Stop services, and warn about what Docker would have kept. Returns the services that exist."""
+    stopped = await invocation.remover(client).stop(names, invocation.project, timeout)
+    if deleted := [
+        name for name, service in sorted(stopped.items()) if not all(own.pod.finished for own in service.containers)
+    ]:
+        print_warnings(
+            [
+                f"{', '.join(deleted)}: unlike with Docker, stopping deleted the logs and all files outside mounted volumes"
+            ]
+        )
+    return sorted(stopped)
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@timeout_option
+@click.pass_obj
+def stop(invocation: Invocation, services: tuple[str, ...], timeout: int | None) -> None:
+    """Stop services without removing them.
+
+    Unlike with Docker, the logs and the files outside volumes are lost.
+
+    \b
+    Examples:
+      steer compose stop web
+    """
+    selected = invocation.select(services)
+    for name in invocation.run(lambda client: stop_services(invocation, client, selected, timeout)):
+        print_line(f"service/{name} stopped")
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("-v", "--volumes", is_flag=True, help="Also delete the named volumes and their data.")
+@click.option("--remove-orphans", is_flag=True, help="Also remove services that are no longer in the Compose file.")
+@timeout_option
+@click.pass_obj
+def down(
+    invocation: Invocation, services: tuple[str, ...], volumes: bool, remove_orphans: bool, timeout: int | None
+) -> None:
+    """Stop and remove the services, or the named ones and those that depend on them.
+
+    Volumes are kept unless you pass --volumes.
+
+    \b
+    Examples:
+      steer compose down
+      steer compose down --volumes --remove-orphans
+    """
+    selected, project = set(invocation.select(services)), invocation.project
+    selected |= {name for name in project.services if selected.intersection(project.with_dependencies([name]))}
+
+    async def work(client: AsyncClient) -> bool:
+        remover = invocation.remover(client)
+        existing = (await remover.services()).keys()
+        names = selected | (existing - project.all_services.keys() if remove_orphans else set())
+        if not services and (kept := sorted(existing - names)):
+            hint = (
+                "add --profile '*' for other profiles, and --remove-orphans for services that are no longer in the file"
+            )
+            print_warnings([f"{', '.join(kept)} not removed: {hint}"])
+        return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)
+
+    if not invocation.run(work):
+        print_line(f"no resources found for project {project.name}")

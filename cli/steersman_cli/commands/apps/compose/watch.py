@@ -1,0 +1,133 @@
+"""`compose watch`: update services when their files change."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import click
+
+from steersman import streams
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman_cli.commands.apps.compose.images import build_services
+from steersman_cli.commands.apps.compose.invocation import Invocation, say
+from steersman_cli.compose import _transfer
+from steersman_cli.compose._watching import Rule
+from steersman_cli.compose.containers import command_in
+from steersman_cli.compose.running import START_TIMEOUT_S, StartError, UpOptions
+from steersman_cli.framework.output import format_option, print_line, print_warnings
+
+SCAN_S: Final = 0.5  # between scans; the changes within this time are handled together
+
+
+class Watcher:
+    """Applies the `develop.watch` rules of services to the changes since its creation."""
+
+    def __init__(self, invocation: Invocation, services: Sequence[str], output: str = "text") -> None:
+        self._invocation = invocation
+        self._output = output
+        self._rules = [
+            Rule(name, entry, service.get("build") or {})
+            for name, service in invocation.project.services.items()
+            if name in services
+            for entry in (service.get("develop") or {}).get("watch") or ()
+        ]
+        if not self._rules:
+            raise click.ClickException("none of the services has a `develop.watch` section")
+        for rule in self._rules:
+            path = ("services", rule.service, "develop", "watch")
+            where = f"{invocation.project.line(*path)}: {'.'.join(path)}"
+            if self._rebuilds(rule) and "build" not in invocation.project.services[rule.service]:
+                raise click.ClickException(f"{where}: {rule.action} needs a `build` section")
+            if self._rebuilds(rule) and rule.action != "rebuild":
+                print_warnings(
+                    [f"{where}: {rule.action} rebuilds the image, because a restart loses the files outside volumes"]
+                )
+            if (rule.entry.get("exec") or {}).get("user"):
+                print_warnings([f"{where}: the command runs as the service's user"])
+
+    def _rebuilds(self, rule: Rule) -> bool:
+        mounts = self._invocation.project.services[rule.service].get("volumes") or ()
+        in_volume = any(f"{rule.entry.get('target')}/".startswith(f"{mount['target']}/") for mount in mounts)
+        return rule.action == "rebuild" or (rule.action == "sync+restart" and not in_volume)
+
+    async def run(self, client: AsyncClient) -> None:
+        """Watch until cancelled. A failed update is reported, and the next change tries again."""
+        for rule in self._rules:
+            if rule.entry.get("initial_sync") and rule.action.startswith("sync"):
+                await self._sync(client, rule, list(rule.files), [])
+        say("Watching for changes.")
+        while True:
+            await asyncio.sleep(SCAN_S)
+            for rule in self._rules:
+                written, deleted = await asyncio.to_thread(rule.changes)
+                try:
+                    if written or deleted:
+                        await self._update(client, rule, written, deleted)
+                except (ApiError, OSError, StartError, click.ClickException) as error:
+                    print_warnings([f"service {rule.service}: {rule.action} failed: {error}"])
+
+    async def _update(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
+        invocation, rebuilds = self._invocation, self._rebuilds(rule)
+        if rebuilds:
+            await asyncio.to_thread(build_services, invocation, [rule.service], rebuild=True)
+        elif rule.action.startswith("sync"):
+            await self._sync(client, rule, written, deleted)
+        if rebuilds or rule.action.endswith("restart"):
+            conversion = await asyncio.to_thread(invocation.converted, invocation.project, ())
+            options = UpOptions(wait=False, no_deps=True, force_recreate=True)
+            await invocation.runner(client).up(conversion, invocation.project, [rule.service], START_TIMEOUT_S, options)
+            for other in self._rules if not rebuilds else ():  # the new container has the files of the old image
+                if other.service == rule.service and other.action in ("sync", "sync+exec"):
+                    await self._sync(client, other, list(other.files), [])
+        files = sorted(map(str, (*written, *deleted)))
+        if self._output == "json":
+            print_line(json.dumps({"service": rule.service, "action": rule.action, "files": files}))
+        else:
+            print_line(
+                f"service/{rule.service}: {rule.action} after changes to {files[0] if len(files) == 1 else f'{len(files)} files'}"
+            )
+
+    async def _sync(self, client: AsyncClient, rule: Rule, written: list[Path], deleted: list[Path]) -> None:
+        for container in await self._invocation.running(client, rule.service):
+            pod = container.pod.name
+            await _transfer.delete(client, pod, [rule.target(file) for file in deleted])
+            await _transfer.write(client, pod, {rule.target(file): file for file in written})
+            if rule.action == "sync+exec":
+                hook = rule.entry["exec"]
+                done = await streams.run(
+                    client, pod, command_in(hook["command"], hook.get("environment") or {}, hook.get("working_dir", ""))
+                )
+                click.echo(done.stdout + done.stderr, nl=False, err=True)
+                if done.code:
+                    raise click.ClickException(f"the command exited with code {done.code}")
+
+
+@click.command()
+@click.argument("services", nargs=-1)
+@click.option("--no-up", is_flag=True, help="Do not build and start the services first.")
+@format_option
+@click.pass_obj
+def watch(invocation: Invocation, services: tuple[str, ...], no_up: bool, output: str) -> None:
+    """Copy changed files into containers, or rebuild their images, as `develop.watch` says.
+
+    The services keep running after Ctrl-C.
+
+    \b
+    Examples:
+      steer compose watch
+    """
+    named = invocation.select(services)
+    watcher, project = Watcher(invocation, named, output), invocation.project
+    if not no_up:
+        selected = project.with_dependencies(named)
+        build_services(invocation, selected, rebuild=True)
+        conversion, options = invocation.converted(project, selected), UpOptions(wait=False)
+        invocation.run(
+            lambda client: invocation.runner(client).up(conversion, project, named, START_TIMEOUT_S, options)
+        )
+    invocation.run(watcher.run)

@@ -1,0 +1,183 @@
+"""`steer ingress`. The check runs the control plane's own translation, so it needs the full installation."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import msgspec
+import yaml
+
+from steersman import ApiError, AsyncClient
+from steersman.types import ConfigMap, KubeObject
+from steersman.types.ingress import Ingress
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option
+from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.servers import require_servers
+from steersman_cli.framework.session import Session
+from steersman_common.checks.ingress import BROKEN, DIFFERENT, IGNORED, Difference
+
+NGINX_CONTROLLER: Final = "k8s.io/ingress-nginx"
+NGINX_CONFIG: Final = "ingress-nginx/ingress-nginx-controller"
+HEADER_KEYS: Final = ("add-headers", "proxy-set-headers")  # settings that name another ConfigMap
+VIEWS: Final[dict[str, type[KubeObject]]] = {"Ingress": Ingress, "ConfigMap": ConfigMap}
+
+
+@click.group(cls=LazyGroup)
+def ingress() -> None:
+    """Work with Ingresses.
+
+    \b
+    Examples:
+      steer ingress check -f manifests/ -R
+    """
+
+
+@ingress.command()
+@files_option
+@recursive_option
+@click.option(
+    "--nginx-config",
+    default=NGINX_CONFIG,
+    show_default=True,
+    metavar="NAMESPACE/NAME",
+    help="The ConfigMap of ingress-nginx, in the cluster or in the files.",
+)
+@format_option
+@click.pass_obj
+def check(session: Session, files: tuple[str, ...], recursive: bool, nginx_config: str, output: str) -> None:
+    """Report what would differ after moving Ingresses from ingress-nginx to the built-in proxy.
+
+    Reads the Ingresses of all namespaces, or with -f those in files. It changes nothing, and -f needs no cluster. The exit
+    code is 1 if requests would fail or a setting would be ignored. See docs/reference/ingress-nginx.md.
+
+    \b
+    Examples:
+      steer ingress check -f manifests/ -R
+      steer --kubeconfig old.yaml ingress check
+      steer ingress check -f - -o json
+    """
+    rules = require_servers("steer ingress check").ingress_differences
+    if files:
+        manifests = read_manifests(files, recursive=recursive)
+    else:
+        manifests = session.run(lambda client: _from_cluster(client, nginx_config))
+    objects = list(_typed(manifests))
+    config_maps = {obj.key: obj for obj, _ in objects if isinstance(obj, ConfigMap)}
+    if nginx_config != NGINX_CONFIG and nginx_config not in config_maps:
+        raise click.ClickException(f"the ConfigMap {nginx_config} was not found: check --nginx-config")
+    classes = _nginx_classes(manifests)
+    every = [obj for obj, _ in objects if isinstance(obj, Ingress)]
+    served = [obj for obj in every if rules.served_by_nginx(obj, classes)]
+    findings: list[Difference] = rules.differences(
+        served, config_maps.get(nginx_config), lambda key: config_maps[key].data if key in config_maps else None
+    )
+    sources = {id(obj): source for obj, source in objects}
+    rows = [_row(finding, sources.get(id(finding.obj), "")) for finding in findings]
+    skipped = [obj.key for obj in every if not rules.served_by_nginx(obj, classes)]
+    config = nginx_config if nginx_config in config_maps else None
+    if output == "json":
+        print_json({"checked": len(served), "skipped": skipped, "nginxConfig": config, "differences": rows})
+    else:
+        _print(rows, len(served), skipped, config)
+    if any(finding.severity != DIFFERENT for finding in findings):
+        raise SystemExit(1)
+
+
+async def _from_cluster(client: AsyncClient, nginx_config: str) -> list[Manifest]:
+    async def config_map(key: str) -> list[dict[str, Any]]:
+        namespace, _, name = key.rpartition("/")
+        try:
+            return [{"kind": "ConfigMap", **await client.get("v1/ConfigMap", name, namespace)}]
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            return []
+
+    documents = await config_map(nginx_config)
+    for key in [key for main in documents for name in HEADER_KEYS if (key := (main.get("data") or {}).get(name))]:
+        documents += await config_map(key)
+    for kind in ("Ingress", "IngressClass"):
+        documents += [{"kind": kind, **item} for item in await client.list(f"networking.k8s.io/v1/{kind}", "")]
+    return [Manifest(document, "") for document in documents]
+
+
+def _typed(manifests: Iterable[Manifest]) -> Iterator[tuple[KubeObject, str]]:
+    """The Ingresses and ConfigMaps, each with its file."""
+    for manifest in manifests:
+        document = manifest.document
+        view = VIEWS.get(document["kind"])
+        if view is None:
+            continue
+        where = f"{manifest.source}: {view.KIND} {manifest.name}"
+        if document.get("apiVersion", view.API_VERSION) != view.API_VERSION:
+            raise click.ClickException(f"{where}: {document['apiVersion']} is not served: use {view.API_VERSION}")
+        document = _without_nulls(document)
+        document["metadata"] = {"namespace": "default", **document.get("metadata", {})}
+        try:
+            yield view.from_dict(document), manifest.source
+        except msgspec.ValidationError as error:
+            raise click.ClickException(f"{where}: {error}") from None
+
+
+def _without_nulls(value: Any) -> Any:
+    """As the API server reads a manifest: charts often leave `annotations:` empty."""
+    if isinstance(value, dict):
+        return {key: _without_nulls(item) for key, item in value.items() if item is not None}
+    return list(map(_without_nulls, value)) if isinstance(value, list) else value
+
+
+def _nginx_classes(manifests: Iterable[Manifest]) -> set[str]:
+    """The classes whose controller is ingress-nginx."""
+    classes = (manifest for manifest in manifests if manifest.document["kind"] == "IngressClass")
+    return {entry.name for entry in classes if (entry.document.get("spec") or {}).get("controller") == NGINX_CONTROLLER}
+
+
+def _row(finding: Difference, source: str) -> dict[str, Any]:
+    obj = finding.obj
+    return {
+        "severity": finding.severity,
+        "object": f"{obj.KIND} {obj.key}" if obj is not None else None,
+        "file": source or None,
+        "line": _line(source, obj, finding.key) if obj is not None else None,
+        "key": finding.key or None,
+        "message": finding.message,
+    }
+
+
+def _line(source: str, obj: KubeObject, key: str) -> int | None:
+    """The line of a key or value within an object's document, or else the document's first line."""
+    with suppress(OSError, UnicodeError, yaml.YAMLError):  # a URL, or standard input
+        for document in yaml.compose_all(Path(source).read_text(encoding="utf-8"), yaml.SafeLoader):
+            lines = {scalar.value: scalar.start_mark.line + 1 for scalar in reversed(list(_scalars(document, set())))}
+            if lines.keys() >= {obj.KIND, obj.name, key or obj.name}:
+                return int(lines[key] if key else document.start_mark.line + 1)
+    return None
+
+
+def _scalars(node: yaml.Node, seen: set[int]) -> Iterator[yaml.ScalarNode]:
+    if isinstance(node, yaml.ScalarNode):
+        yield node
+    elif id(node) not in seen:  # an alias is the same node again
+        seen.add(id(node))
+        for child in node.value:
+            for part in child if isinstance(child, tuple) else (child,):
+                yield from _scalars(part, seen)
+
+
+def _print(rows: list[dict[str, Any]], checked: int, skipped: list[str], config: str | None) -> None:
+    for row in rows:
+        place = ":".join(str(part) for part in (row["file"], row["line"]) if part)
+        print_line(": ".join(filter(None, (place, row["severity"], row["object"] or "all Ingresses", row["message"]))))
+    if skipped:
+        print_line(f"Not checked, because they have another class: {', '.join(skipped)}")
+    if config is None:
+        print_line("The global settings were not checked: name the ConfigMap of ingress-nginx with --nginx-config.")
+    counts = Counter(row["severity"] for row in rows)
+    summary = ", ".join(f"{counts[severity]} {severity}" for severity in (BROKEN, IGNORED, DIFFERENT))
+    print_line(f"Ingresses checked: {checked}. Findings: {summary}.")

@@ -1,0 +1,201 @@
+"""The flags that `package` commands share with `helm`.
+
+A flag's parameter has the name of the library's option, so the commands pass most flags on without looking at them. The
+`take_` functions remove the other flags from a command's parameters.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import fields
+from functools import reduce
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.options import list_option, parse_pairs
+from steersman_cli.framework.output import print_warnings
+from steersman_cli.packages import _sources
+from steersman_cli.packages._values import ValueFlags, requested_values
+from steersman_cli.packages.charts import Values
+
+F = TypeVar("F", bound=Callable[..., Any])
+Flags = dict[str, Any]
+
+
+class HelmCommand(click.Command):
+    """A command whose `--wait`, `--dry-run` and `--server-side` take a value only after `=`, as Helm's do."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        words = [re.sub(r"^--(wait|dry-run)=", r"--\1-strategy=", word) for word in args]
+        return super().parse_args(ctx, ["--server-side=true" if word == "--server-side" else word for word in words])
+
+
+def _options(*options: Callable[[F], F]) -> Callable[[F], F]:
+    """Several options as one decorator."""
+    return lambda command: reduce(lambda decorated, option: option(decorated), reversed(options), command)
+
+
+def flag(*names: str, text: str) -> Callable[[F], F]:
+    return click.option(*names, is_flag=True, help=text)
+
+
+def _set_option(name: str, metavar: str, text: str) -> Callable[[F], F]:
+    return click.option(name, multiple=True, metavar=metavar, help=f"{text} Can be repeated.")
+
+
+def _file_option(name: str, text: str) -> Callable[[F], F]:
+    return click.option(name, type=click.Path(exists=True, dir_okay=False, resolve_path=True), help=text)
+
+
+access_options = _options(
+    click.option("--username", help="Username for the chart repository."),
+    click.option("--password", help="Password for the chart repository."),
+    flag("--pass-credentials", "pass_credentials_all", text="Send the credentials to all domains."),
+    _file_option("--ca-file", "CA bundle that verifies the repository's certificate."),
+    _file_option("--cert-file", "Client certificate for the repository."),
+    _file_option("--key-file", "Key of the client certificate."),
+    flag("--insecure-skip-tls-verify", text="Do not verify the repository's certificate."),
+)
+source_options = _options(
+    click.option("--repo", default="", metavar="URL", help="URL of the chart repository."),
+    click.option("--version", default=None, help="Chart version or version range.  [default: the latest]"),
+    flag("--devel", text="Consider pre-release versions too."),
+    access_options,
+    flag("--plain-http", text="Use HTTP for an OCI registry."),
+    flag("--verify", text="Verify the chart's signature."),
+    click.option("--keyring", metavar="FILE", help="Public keys for --verify.  [default: ~/.gnupg/pubring.gpg]"),
+)
+values_options = _options(
+    list_option(
+        "-f",
+        "--values",
+        text="YAML file or URL with values, or - for standard input. Can be repeated, and the last takes precedence.",
+    ),
+    _set_option("--set", "A.B=C", "Set a value."),
+    _set_option("--set-string", "A.B=C", "Set a string value."),
+    _set_option("--set-file", "A.B=FILE", "Set a value to the contents of a file."),
+    _set_option("--set-json", "A.B=JSON", "Set a JSON value, or merge a JSON object."),
+    _set_option("--set-literal", "A.B=TEXT", "Set a string value that may contain commas and backslashes."),
+)
+schema_option = flag("--skip-schema-validation", text="Do not validate the values against values.schema.json.")
+chart_options = _options(
+    source_options,
+    values_options,
+    schema_option,
+    flag("--dependency-update", text="Download the chart's dependencies if they are missing."),
+    flag("--enable-dns", text="Allow DNS lookups in templates."),
+)
+reuse_options = _options(
+    flag("--reuse-values", text="Start from the values of the previous revision."),
+    flag("--reset-values", text="Start from the chart's default values, even if no values are given."),
+    flag("--reset-then-reuse-values", text="Start from the new chart's defaults and the previously supplied values."),
+)
+hooks_option = flag("--no-hooks", "disable_hooks", text="Skip the chart's hooks.")
+timeout_option = click.option(
+    "--timeout", default="5m", show_default=True, help="How long to wait for resources and hooks."
+)
+waiting_options = _options(
+    flag("--wait", text="Wait until all resources are ready or deleted. --wait=legacy waits as Helm 3 did."),
+    click.option(
+        "--wait-strategy", type=click.Choice(["watcher", "legacy", "hookOnly"]), hidden=True, help="See --wait."
+    ),
+    timeout_option,
+    hooks_option,
+)
+applying_options = _options(
+    waiting_options,
+    flag("--wait-for-jobs", text="With --wait, also wait until all Jobs have completed."),
+    flag("--force-replace", "--force", text="Replace resources instead of patching them. Needs --server-side=false."),
+    flag("--force-conflicts", text="Overwrite fields that other field managers own."),
+    click.option(
+        "--server-side",
+        "server_side_apply",
+        type=click.Choice(["true", "false", "auto"]),
+        default="auto",
+        help="Whether to use server-side apply.  [default: yes for a new release, otherwise as before]",
+    ),
+    flag("--dry-run", text="Simulate the command. With --dry-run=client, templates cannot look up objects."),
+    click.option(
+        "--dry-run-strategy", type=click.Choice(["none", "client", "server"]), hidden=True, help="See --dry-run."
+    ),
+)
+revision_options = _options(
+    click.option(
+        "--history-max",
+        "max_history",
+        type=click.IntRange(0),
+        default=10,
+        envvar="HELM_MAX_HISTORY",
+        show_default=True,
+        help="Number of revisions to keep. 0 keeps all.",
+    ),
+    flag("--cleanup-on-fail", text="If the command fails, delete the resources that it created."),
+)
+installing_options = _options(
+    chart_options,
+    applying_options,
+    flag(
+        "--atomic",
+        "--rollback-on-failure",
+        "rollback_on_failure",
+        text="Roll back the changes if the operation fails. Implies --wait.",
+    ),
+    flag("--create-namespace", text="Create the release's namespace if it does not exist."),
+    flag("--take-ownership", text="Adopt existing resources, even those of another release."),
+    flag("--skip-crds", text="Do not install the chart's crds/ directory."),
+    flag("--disable-openapi-validation", text="Do not validate the manifests against the OpenAPI schema."),
+    flag("--render-subchart-notes", "sub_notes", text="Include the notes of subcharts."),
+    flag("--hide-notes", text="Do not print the chart's notes."),
+    flag("--hide-secret", text="With --dry-run, do not print Secrets."),
+    click.option("--description", help="Description of the revision."),
+    list_option("-l", "--labels", metavar="KEY=VALUE", text="Labels of the release. Can be repeated."),
+    click.option("--post-renderer", metavar="PLUGIN", help="Helm plug-in that changes the manifests."),
+    click.option("--post-renderer-args", multiple=True, help="Argument for the post-renderer. Can be repeated."),
+)
+
+
+def take_source(chart: str, flags: Flags) -> _sources.Source:
+    access = {name: flags.pop(name) for name in (*_sources.REPOSITORY_KEYS.values(), "plain_http")}
+    version, devel = flags.pop("version"), flags.pop("devel")
+    keyring = flags.pop("keyring") or str(Path(os.environ.get("GNUPGHOME") or Path.home() / ".gnupg", "pubring.gpg"))
+    return _sources.Source(
+        chart,
+        flags.pop("repo"),
+        version or (">0.0.0-0" if devel else ""),
+        access,
+        keyring if flags.pop("verify") else None,
+    )
+
+
+def take_values(flags: Flags) -> Values:
+    return requested_values(ValueFlags(**{field.name: flags.pop(field.name) for field in fields(ValueFlags)}))
+
+
+@contextmanager
+def take_chart(chart: str, flags: Flags, *, without_schemas: bool = False) -> Iterator[tuple[Path, Values]]:
+    """The chart and the values that `chart_options` select, ready for the library. Raises ChartError."""
+    values = take_values(flags)
+    with _sources.fetched(take_source(chart, flags)) as path:
+        print_warnings(_sources.check_installable(path, update_dependencies=flags.pop("dependency_update")))
+        with _sources.staged(path, values, without_schemas=without_schemas) as staged:
+            yield staged, values
+
+
+def action_options(flags: Flags) -> Flags:
+    """The library's options for the flags that remain."""
+    options = dict(flags)
+    options["timeout_seconds"] = math.ceil(seconds_of(options.pop("timeout")))
+    if "wait" in options:
+        options["wait"] = options.pop("wait_strategy") or ("watcher" if options["wait"] else "hookOnly")
+    if "dry_run_strategy" in options:
+        options["dry_run"] = options.pop("dry_run_strategy") or ("server" if options["dry_run"] else "none")
+    if "labels" in options:
+        options["labels"] = parse_pairs(",".join(options["labels"])) or None
+    return options

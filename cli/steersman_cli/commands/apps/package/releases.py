@@ -1,0 +1,242 @@
+"""The `package` commands that change releases, or preview a change."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any
+
+import click
+
+from steersman import goyaml
+from steersman_cli.commands.apps.package import options
+from steersman_cli.commands.apps.package.connection import config_of, opened_config
+from steersman_cli.commands.apps.package.options import Flags, HelmCommand, action_options, flag, take_chart
+from steersman_cli.commands.insight.diff import Pair, differ, identity, unified
+from steersman_cli.framework.options import list_option
+from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.session import Session
+from steersman_cli.packages import _actions, _library
+
+Release = dict[str, Any]
+UPGRADE_ONLY = ("reuse_values", "reset_values", "reset_then_reuse_values", "max_history", "cleanup_on_fail")
+
+
+def print_release(release: Mapping[str, Any], what: str, output: str, *, hide_notes: bool = False) -> None:
+    if output == "json":
+        print_json(release)
+        return
+    chart = f"{release['chart_name']} {release['chart_version']}"
+    print_line(f"package/{release['name']} {what}: {chart}, revision {release['revision']}")
+    if release.get("notes") and not hide_notes:
+        print_line(f"\n{release['notes'].strip()}")
+
+
+def _deploy(session: Session, action: str, name: str, chart: str, flags: Flags, output: str) -> None:
+    """Install or upgrade a release, and print the result."""
+    if action == "install":
+        flags["server_side_apply"] = flags["server_side_apply"] != "false"
+    with take_chart(chart, flags) as (path, values):
+        settings = action_options(flags)
+        if action == "upgrade" and settings["dry_run"] == "none":
+            _rename_earlier_manager(session, name)
+        release = _actions.run(action, config_of(session), name, settings, path, values)
+    if settings["dry_run"] != "none" and output == "text":
+        click.echo(release.get("manifest", ""))
+        return
+    print_release(release, "installed" if action == "install" else "upgraded", output, hide_notes=flags["hide_notes"])
+
+
+def _history(session: Session, name: str) -> list[Release]:
+    """The revisions of a release, oldest first. There are none if the release does not exist."""
+    with opened_config(session) as opened, suppress(_library.load().HelmNotFoundError):
+        return opened.history(name)
+    return []
+
+
+def _rename_earlier_manager(session: Session, name: str) -> None:
+    revisions = _history(session, name)
+    objects: dict[Any, Any] = {}
+    with opened_config(session) as opened:
+        for revision in revisions:
+            if revision["status"] == "deployed" or revision is revisions[-1]:
+                with suppress(ValueError, KeyError):  # Helm accepts some YAML that Kubernetes' tools refuse
+                    objects |= _objects(opened.status(name, revision=revision["revision"]))
+    session.run(lambda client: _actions.rename_earlier_manager(client, objects.values()))
+
+
+def _objects(release: Release) -> dict[Any, Any]:
+    documents = [document for document in goyaml.documents(release.get("manifest", "")) if document]
+    items = [
+        item
+        for document in documents
+        for item in (
+            document.get("items") or () if document["kind"].endswith("List") and "items" in document else [document]
+        )
+    ]
+    return {identity(item): item for item in items}
+
+
+@click.command(cls=HelmCommand)
+@click.argument("name")
+@click.argument("chart")
+@options.installing_options
+@flag("--replace", text="Reuse the name of a release that failed, or that was uninstalled with --keep-history.")
+@format_option
+@click.pass_obj
+def install(session: Session, /, name: str, chart: str, output: str, **flags: Any) -> None:
+    """Install a chart as the release NAME.
+
+    CHART is a directory, an archive, REPOSITORY/CHART, the URL of an archive or an oci:// URL.
+
+    \b
+    Examples:
+      steer package install hello ./chart --wait
+      steer package install db acme/postgres -f values.yaml -n data --create-namespace
+    """
+    _deploy(session, "install", name, chart, flags, output)
+
+
+@click.command(cls=HelmCommand)
+@click.argument("name")
+@click.argument("chart")
+@flag("-i", "--install", "or_install", text="Install the release if it does not exist.")
+@options.installing_options
+@options.reuse_options
+@options.revision_options
+@format_option
+@click.pass_obj
+def upgrade(session: Session, /, name: str, chart: str, or_install: bool, output: str, **flags: Any) -> None:
+    """Upgrade a release to a new chart version or new values.
+
+    \b
+    Examples:
+      steer package upgrade hello ./chart --set greeting=Hi --atomic
+    """
+    if or_install:
+        revisions = _history(session, name)
+        if not revisions or revisions[-1]["status"] == "uninstalled":
+            shared = {key: value for key, value in flags.items() if key not in UPGRADE_ONLY}
+            _deploy(session, "install", name, chart, {**shared, "replace": bool(revisions)}, output)
+            return
+    del flags["create_namespace"]
+    _deploy(session, "upgrade", name, chart, flags, output)
+
+
+@click.command()
+@click.argument("name")
+@click.argument("chart")
+@options.chart_options
+@options.reuse_options
+@flag("--take-ownership", text="Adopt existing resources, even those of another release.")
+@click.pass_obj
+def diff(session: Session, /, name: str, chart: str, **flags: Any) -> int:
+    """Show what an upgrade would change.
+
+    The exit code is 1 if there are differences.
+
+    \b
+    Examples:
+      steer package diff hello ./chart --set greeting=Hi
+    """
+    with opened_config(session) as opened:
+        before = _objects(opened.status(name))
+    with take_chart(chart, flags) as (path, values):
+        planned = _actions.run("upgrade", config_of(session), name, {**flags, "dry_run": "server"}, path, values)
+    after = _objects(planned)
+    pairs: list[Pair] = [(before.get(key), after.get(key)) for key in sorted(before.keys() | after.keys())]
+    changed = [pair for pair in pairs if differ(*pair)]
+    for pair in changed:
+        for line in unified(*pair):
+            print_line(line)
+    return 1 if changed else 0
+
+
+@click.command(cls=HelmCommand)
+@click.argument("name")
+@click.argument("revision", type=int, required=False)
+@options.applying_options
+@options.revision_options
+@format_option
+@click.pass_obj
+def rollback(session: Session, /, name: str, revision: int | None, output: str, **flags: Any) -> None:
+    """Roll back a release to REVISION, or to the previous revision.
+
+    \b
+    Examples:
+      steer package rollback hello
+      steer package rollback hello 2 --wait
+    """
+    settings = action_options({**flags, "version": revision})
+    simulated = settings["dry_run"] != "none"
+    if not simulated:
+        _rename_earlier_manager(session, name)
+    _actions.run("rollback", config_of(session), name, settings)
+    with opened_config(session) as opened:
+        release = opened.status(name)
+    print_release(release, "unchanged (dry run)" if simulated else "rolled back", output)
+
+
+@click.command(cls=HelmCommand)
+@click.argument("names", nargs=-1, required=True)
+@flag("--keep-history", text="Keep the release history, so that `rollback` can restore the release.")
+@flag("--ignore-not-found", text="Do not fail if a release does not exist.")
+@options.waiting_options
+@click.option(
+    "--cascade",
+    "deletion_propagation",
+    type=click.Choice(["background", "foreground", "orphan"]),
+    default="background",
+    show_default=True,
+    help="How to delete the dependents of the release's resources.",
+)
+@click.option("--description", help="Description of the revision.")
+@flag("--dry-run", text="Simulate the command.")
+@format_option
+@click.pass_obj
+def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags: Any) -> None:
+    """Uninstall releases and delete their resources.
+
+    \b
+    Examples:
+      steer package uninstall hello
+    """
+    for name in names:
+        result = _actions.run("uninstall", config_of(session), name, action_options(flags))
+        if result["info"]:  # the resources that were kept
+            print_line(result["info"].strip(), err=output == "json")
+        if output == "text":
+            print_line(f"package/{name} uninstalled{' (dry run)' if flags['dry_run'] else ''}")
+    if output == "json":
+        print_json({"packages": names})
+
+
+@click.command()
+@click.argument("name")
+@flag("--logs", text="Print the logs of the test pods.")
+@list_option("--filter", "filters", metavar="name=TEST", text="Run only this test, or skip it with !name=TEST.")
+@options.timeout_option
+@format_option
+@click.pass_obj
+def test(session: Session, /, name: str, filters: tuple[str, ...], output: str, **flags: Any) -> None:
+    """Run the tests of a release.
+
+    \b
+    Examples:
+      steer package test hello --logs
+    """
+    for text in filters:
+        attribute, _, test_name = text.partition("=")
+        if attribute not in ("name", "!name"):
+            raise click.BadParameter(f"{text}: write name=TEST or !name=TEST", param_hint="--filter")
+        flags.setdefault("include_names" if attribute == "name" else "exclude_names", []).append(test_name)
+    result = _actions.run("test_run", config_of(session), name, action_options(flags))
+    if output == "json":
+        print_json(result)
+        return
+    if flags["logs"]:
+        click.echo(result.get("logs", ""))
+    print_line(f"package/{name} tested: all tests succeeded")
+
+
+COMMANDS = (install, upgrade, diff, rollback, uninstall, test)

@@ -1,0 +1,89 @@
+"""`package repo`: the list of chart repositories."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+import click
+
+from steersman_cli.commands.apps.package.options import access_options
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.packages import repositories
+from steersman_cli.packages._sources import REPOSITORY_KEYS
+
+
+@click.group(cls=LazyGroup, aliases={"ls": "list", "rm": "remove"})
+def repo() -> None:
+    """Manage chart repositories.
+
+    The list of repositories is shared with `helm`.
+
+    \b
+    Examples:
+      steer package repo add acme https://charts.example.com
+    """
+
+
+@repo.command("add")
+@click.argument("name")
+@click.argument("url")
+@access_options
+@click.option("--password-stdin", is_flag=True, help="Read the password from standard input.")
+@click.option("--force-update", is_flag=True, hidden=True, expose_value=False, help="Accepted for Helm's sake.")
+def add_repository(name: str, url: str, password_stdin: bool, **access: Any) -> None:
+    """Add a chart repository, or replace the repository of that name.
+
+    \b
+    Examples:
+      steer package repo add acme https://charts.example.com
+    """
+    if not url.startswith(("http://", "https://")):
+        raise click.ClickException(
+            f"{url} is not a repository URL: it must start with https:// or http://. Charts at oci:// URLs can "
+            "be installed without adding a repository"
+        )
+    kept = [entry for entry in repositories.repositories() if entry["name"] != name]
+    if password_stdin:
+        access["password"] = sys.stdin.read().rstrip("\r\n")
+    elif access["username"] and not access["password"]:
+        access["password"] = click.prompt("Password", hide_input=True, err=True)
+    settings = {key: access[option] for key, option in REPOSITORY_KEYS.items() if access[option]}
+    repositories.save([*kept, {"name": name, "url": url, **settings}])
+    print_line(f"repository/{name} added")
+
+
+@repo.command("list")
+@format_option
+def list_repositories(output: str) -> None:
+    """List the chart repositories.
+
+    \b
+    Examples:
+      steer package repo list
+    """
+    found = [{"name": entry["name"], "url": entry["url"]} for entry in repositories.repositories()]
+    if output == "json":
+        print_json({"repositories": found})
+        return
+    print_rows([["NAME", "URL"], *([entry["name"], entry["url"]] for entry in found)])
+
+
+@repo.command("remove")
+@click.argument("name")
+def remove_repository(name: str) -> None:
+    """Remove a chart repository.
+
+    Installed releases are not affected.
+
+    \b
+    Examples:
+      steer package repo remove acme
+    """
+    known = repositories.repositories()
+    kept = [entry for entry in known if entry["name"] != name]
+    if len(kept) == len(known):
+        raise click.ClickException(f"repository {name} not found")
+    repositories.save(kept)
+    print_line(f"repository/{name} removed")

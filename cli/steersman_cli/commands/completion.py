@@ -1,0 +1,31 @@
+"""`completion`: prints a shell's completion script. `suggestions` answers that script's questions."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import click
+from click.shell_completion import get_completion_class
+
+from steersman_cli.framework.session import program
+
+SHELLS: Final = ("bash", "zsh", "fish")
+
+
+@click.command()
+@click.argument("shell", type=click.Choice(SHELLS))
+def completion(shell: str) -> None:
+    """Print the shell completion script for bash, zsh or fish.
+
+    It completes commands and options, and the kinds, names, namespaces and containers of the current cluster.
+
+    \b
+    Examples:
+      source <(steer completion bash)
+      steer completion fish > ~/.config/fish/completions/steer.fish
+    """
+    made = get_completion_class(shell)
+    assert made is not None  # the choices are click's
+    name = program()
+    variable = f"_{name}_COMPLETE".replace("-", "_").upper()
+    click.echo(made(click.get_current_context().find_root().command, {}, name, variable).source())

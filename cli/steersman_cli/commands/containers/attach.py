@@ -1,0 +1,81 @@
+"""`attach`: connect to the streams of a container's main process."""
+
+from __future__ import annotations
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Pod
+from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.containers.logs import show_log
+from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session
+from steersman_cli.framework.terminal import run_stream
+
+
+@click.command()
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
+@click.option("-it", "-ti", "both", is_flag=True, hidden=True)
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
+@click.argument("what", nargs=-1, required=True, metavar="POD | TYPE/NAME")
+@click.pass_obj
+def attach(
+    session: Session, what: tuple[str, ...], stdin: bool, terminal: bool, both: bool, container: str, quiet: bool
+) -> None:
+    """Attach to a running container.
+
+    \b
+    Examples:
+      steer attach web-1
+      steer attach -it web-1 -c shell
+    """
+
+    async def work(client: AsyncClient) -> None:
+        target, name = await pod_target(session, client, what)
+        pod = (await pods_of(session, client, target, name))[0]
+        if pod.finished:
+            raise click.ClickException(
+                f"cannot attach a container in a completed pod; current phase is {pod.status.phase}"
+            )
+        chosen = container_of(pod, container)
+        await attach_to(client, pod, chosen, stdin=stdin or both, terminal=terminal or both, quiet=quiet)
+
+    session.run(work)
+
+
+async def attach_to(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:
+    """Relay the streams of a running container until its output ends."""
+    everything = (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
+    spec = next((one for one in everything if one.name == container), None)
+    if terminal and spec is not None and not spec.tty:
+        terminal = False
+        if not quiet:
+            click.echo(f"Error: Unable to use a TTY - container {container} did not allocate one", err=True)
+    start = pb.AttachStart(
+        namespace=pod.namespace,
+        pod=pod.name,
+        container=container,
+        stdin=stdin,
+        stdout=True,
+        stderr=not terminal,
+        tty=terminal,
+    )
+    if stdin and terminal and not quiet:
+        click.echo("If you don't see a command prompt, try pressing enter.", err=True)
+    await run_stream(await client.attach(start), stdin=stdin, terminal=terminal)
+
+
+async def follow(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:
+    """Relay the streams of a newly started container until its output ends; if it has already ended, show its log."""
+    try:
+        await attach_to(client, pod, container, stdin=stdin, terminal=terminal, quiet=quiet)
+    except ApiError as error:
+        if not quiet:
+            print_line(f"warning: couldn't attach to pod/{pod.name}, falling back to streaming logs: {error}", err=True)
+        await show_log(client, pod, container)

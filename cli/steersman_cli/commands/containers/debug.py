@@ -1,0 +1,214 @@
+"""`debug`: start an ephemeral container, a modified copy of a pod, or a pod with access to a node."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+from collections.abc import Mapping
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
+from steersman.manifests import Document
+from steersman.types import Pod
+from steersman.types.core import ContainerStatus
+from steersman_cli.commands.containers.attach import follow
+from steersman_cli.commands.containers.logs import show_log
+from steersman_cli.commands.containers.podcontainers import pod_target, pods_of
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session
+
+START_TIMEOUT_S: Final = 60.0  # for the image and the start
+# What a container may do, by the name that `--profile` gives it; "legacy" leaves it as any other.
+PROFILES: Final[Mapping[str, Document]] = {
+    "legacy": {},
+    "general": {"capabilities": {"add": ["SYS_PTRACE"]}},
+    "baseline": {},
+    "restricted": {
+        "allowPrivilegeEscalation": False,
+        "capabilities": {"drop": ["ALL"]},
+        "runAsNonRoot": True,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    },
+    "netadmin": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
+    "sysadmin": {"privileged": True},
+}
+HOST_ACCESS_PROFILES: Final = (
+    "legacy",
+    "general",
+    "sysadmin",
+)  # profiles whose pods on a node have its root below /host
+PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
+
+
+@click.command()
+@click.option("--image", default="", help="Image of the debug container.")
+@click.option("-c", "--container", default="", help="Name of the debug container.  [default: a generated name]")
+@click.option("--target", default="", help="Share the process namespace of this container.")
+@click.option(
+    "--copy-to", default="", metavar="NAME", help="Create a copy of the pod with this name, and debug the copy."
+)
+@click.option("--same-node", is_flag=True, help="With --copy-to, schedule the copy on the same node.")
+@click.option(
+    "--profile",
+    type=click.Choice(list(PROFILES)),
+    default="legacy",
+    show_default=True,
+    help="Security profile of the debug container.",
+)
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", is_flag=True, help="Allocate a TTY for the container.")
+@click.option(
+    "--attach/--no-attach",
+    default=None,
+    help="Wait for the container to start, and attach to it.  [default: on with -i]",
+)
+@click.option(
+    "--env", multiple=True, metavar="NAME=VALUE", help="Environment variable to set in the container. Can be repeated."
+)
+@click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
+@click.argument("words", nargs=-1, required=True, metavar="POD|node/NAME [-- COMMAND…]")
+@click.pass_obj
+def debug(session: Session, /, words: tuple[str, ...], **options: Any) -> int:
+    """Start a debug container in a pod or on a node.
+
+    \b
+    Examples:
+      steer debug -it web-1 --image busybox --target web
+      steer debug web-1 --copy-to web-debug --image busybox -it
+      steer debug node/node-1 -it --image busybox
+    """
+    if not options["image"] and not (options["copy_to"] and options["container"]):
+        raise click.ClickException("you must specify --image, or --copy-to together with the --container to change")
+    return session.run(lambda client: _debug(session, client, words, options))
+
+
+async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], options: dict[str, Any]) -> int:
+    target, name = await pod_target(session, client, words[:1])
+    container = container_of(list(words[1:]), options)
+    if target.info.kind == "Node":
+        made = node_pod(name, f"node-debugger-{name}-{SystemEntropy().suffix()}", container, options["profile"])
+        _inform(
+            options,
+            f"Creating debugging pod {made['metadata']['name']} with container {container['name']} on node {name}.",
+        )
+        pod = Pod.from_dict(await client.create(made, timeout=session.timeout))
+    else:
+        pod = (await pods_of(session, client, target, name))[0]
+        if not options["container"]:
+            _inform(options, f"Defaulting debug container name to {container['name']}.")
+        if options["copy_to"]:
+            document = await client.get("pods", pod.name, pod.namespace, timeout=session.timeout)
+            made = copy_of(document, options["copy_to"], container, same_node=options["same_node"])
+            pod = Pod.from_dict(await client.create(made, timeout=session.timeout))
+        else:
+            await _add_ephemeral_container(client, pod, container, options)
+    if not (options["attach"] if options["attach"] is not None else options["stdin"]):
+        return 0
+    status = await _wait_until_started(client, pod, container["name"])
+    if status.state.terminated is not None:
+        await show_log(client, pod, container["name"])
+        return int(status.state.terminated.exit_code)
+    pod = await client.get(Pod, pod.name, pod.namespace)  # with the new container
+    await follow(
+        client, pod, container["name"], stdin=options["stdin"], terminal=options["tty"], quiet=options["quiet"]
+    )
+    return 0
+
+
+def _inform(options: dict[str, Any], text: str) -> None:
+    if not options["quiet"]:
+        print_line(text, err=True)
+
+
+def container_of(command: list[str], options: dict[str, Any]) -> Document:
+    """The container that the options describe."""
+    container: Document = {
+        "name": options["container"] or f"debugger-{SystemEntropy().suffix()}",
+        "terminationMessagePolicy": "File",
+        "stdin": options["stdin"],
+        "tty": options["tty"],
+    }
+    if options["image"]:
+        container["image"] = options["image"]
+    if command:
+        container["command"] = command
+    if options["image_pull_policy"]:
+        container["imagePullPolicy"] = options["image_pull_policy"]
+    if options["env"]:
+        container["env"] = [dict(zip(("name", "value"), pair.split("=", 1), strict=False)) for pair in options["env"]]
+    if rights := PROFILES[options["profile"]]:
+        container["securityContext"] = rights
+    return container
+
+
+async def _add_ephemeral_container(client: AsyncClient, pod: Pod, container: Document, options: dict[str, Any]) -> None:
+    """Put an ephemeral container into a running pod."""
+    if options["target"]:
+        container = {**container, "targetContainerName": options["target"]}
+        _inform(options, f'Targeting container "{options["target"]}".')
+    await client.patch(
+        Pod,
+        pod.name,
+        {"spec": {"ephemeralContainers": [container]}},
+        pod.namespace,
+        format="strategic",
+        subresource="ephemeralcontainers",
+    )
+
+
+def copy_of(pod: Document, name: str, container: Document, *, same_node: bool) -> Document:
+    """A copy of a pod with one container added, or changed if the name exists; it has no labels, owners or probes."""
+    spec = copy.deepcopy(pod["spec"])
+    spec.pop("ephemeralContainers", None)
+    if not same_node:
+        spec.pop("nodeName", None)
+    for one in spec["containers"]:
+        for probe in PROBES:
+            one.pop(probe, None)
+    present = next((one for one in spec["containers"] if one["name"] == container["name"]), None)
+    if present is None:
+        spec["containers"].append(container)
+        spec.setdefault("shareProcessNamespace", True)
+    else:
+        present.update(container)
+        if "command" in container:
+            present.pop("args", None)
+    metadata = {"name": name, "namespace": pod["metadata"]["namespace"]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+def node_pod(node: str, name: str, container: Document, profile: str) -> Document:
+    """A pod that runs on a node despite its taints. Most profiles share the node's namespaces and mount its root at
+    /host.
+    """
+    spec: Document = {
+        "containers": [container],
+        "nodeName": node,
+        "restartPolicy": "Never",
+        "tolerations": [{"operator": "Exists"}],
+    }
+    if profile in HOST_ACCESS_PROFILES:
+        container["volumeMounts"] = [{"name": "host-root", "mountPath": "/host"}]
+        spec |= {
+            "volumes": [{"name": "host-root", "hostPath": {"path": "/"}}],
+            "hostIPC": True,
+            "hostNetwork": True,
+            "hostPID": True,
+        }
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+
+
+async def _wait_until_started(client: AsyncClient, pod: Pod, container: str) -> ContainerStatus:
+    """The container's status once it runs or has run. TimeoutError when that takes too long."""
+    async with asyncio.timeout(START_TIMEOUT_S):
+        async for event in client.watch(Pod, pod.namespace, fields=f"metadata.name={pod.name}"):
+            found = event.object.status
+            for status in (*found.ephemeral_container_statuses, *found.container_statuses):
+                if status.name == container and (status.state.running or status.state.terminated):
+                    begun: ContainerStatus = status
+                    return begun
+    raise click.ClickException(f"pod {pod.name} was deleted")

@@ -1,0 +1,86 @@
+"""`exec`: execute a command in a container."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
+from steersman_cli.framework.session import Session
+from steersman_cli.framework.terminal import run_stream
+
+
+@click.command(name="exec", context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+@click.option("-it", "-ti", "both", is_flag=True, hidden=True)
+@click.argument("words", nargs=-1, required=True, type=click.UNPROCESSED, metavar="POD | TYPE/NAME -- COMMAND [ARG…]")
+@click.pass_obj
+def exec_(session: Session, stdin: bool, terminal: bool, container: str, both: bool, words: tuple[str, ...]) -> int:
+    """Execute a command in a container.
+
+    \b
+    Examples:
+      steer exec deploy/web -- hostname
+      steer exec -it web-1 -c app -- sh
+    """
+    what, options, command = _exec_words(words)
+    stdin |= both or options["stdin"]
+    terminal |= both or options["tty"]
+    if not command:
+        raise click.ClickException("you must specify at least one command for the container")
+
+    if terminal and not (stdin and sys.stdin.isatty()):
+        click.echo("Unable to use a TTY - input is not a terminal or the right kind of file", err=True)
+        terminal = False
+
+    async def work(client: AsyncClient) -> int:
+        target, name = await pod_target(session, client, what)
+        pod = (await pods_of(session, client, target, name))[0]
+        start = pb.ExecStart(
+            namespace=pod.namespace,
+            pod=pod.name,
+            container=container_of(pod, container or options["container"]),
+            command=command,
+            stdin=stdin,
+            stdout=True,
+            stderr=not terminal,
+            tty=terminal,
+        )
+        code = await run_stream(await client.exec(start), stdin=stdin, terminal=terminal)
+        if code:
+            click.echo(f"command terminated with exit code {code}", err=True)
+        return code
+
+    return session.run(work)
+
+
+def _exec_words(words: tuple[str, ...]) -> tuple[list[str], dict[str, Any], list[str]]:
+    """Split `deploy/web -it -- sh -c …`: the target, the options after it, and the command."""
+    options: dict[str, Any] = {"stdin": False, "tty": False, "container": ""}
+    what: list[str] = []
+    rest = list(words)
+    while rest and rest[0] != "--":
+        word = rest.pop(0)
+        if word in ("-i", "--stdin", "-it", "-ti"):
+            options["stdin"] = True
+            options["tty"] |= word in ("-it", "-ti")
+        elif word in ("-t", "--tty"):
+            options["tty"] = True
+        elif word in ("-c", "--container") and rest:
+            options["container"] = rest.pop(0)
+        elif word.startswith("-"):
+            raise click.UsageError(f"unknown flag: {word}. Put the container's command after --")
+        else:
+            what.append(word)
+    command = rest[1:]
+    if not command and len(what) > 1:  # without --: the first word is the pod
+        what, command = what[:1], what[1:]
+    return what, options, command

@@ -1,0 +1,126 @@
+"""`logs`: print the logs of containers."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from typing import Any
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.types import Pod
+from steersman.v1 import streams_pb2 as pb
+from steersman_cli.commands.containers.podcontainers import container_of, pod_target, pods_of
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.session import Session
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="POD [CONTAINER] | TYPE/NAME")
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+@click.option("-f", "--follow", is_flag=True, help="Stream new log lines as they are written.")
+@click.option(
+    "-p",
+    "--previous",
+    is_flag=True,
+    help="Print the logs of the previous instance of the container, from before its last restart.",
+)
+@click.option("--timestamps", is_flag=True, help="Include a timestamp on each line.")
+@click.option("--tail", type=int, default=-1, help="Number of recent lines to show. -1 shows all.")
+@click.option("--since", default="", help="Show only logs newer than a duration, such as 10s, 5m or 1h.")
+@click.option("--since-time", default="", help="Show only logs after a time in RFC 3339 format.")
+@click.option("--limit-bytes", default=0, help="Maximum number of bytes to print. 0 means no limit.")
+@click.option("-l", "--selector", default="", help="Print the logs of all pods that match this label selector.")
+@click.option("--all-containers", is_flag=True, help="Print the logs of all containers in the pod.")
+@click.option("--prefix", is_flag=True, help="Prefix each line with the pod and container name.")
+@click.pass_obj
+def logs(session: Session, /, what: tuple[str, ...], **options: Any) -> None:
+    """Print the logs of a container.
+
+    \b
+    Examples:
+      steer logs web-1
+      steer logs deploy/web --follow --tail 20
+      steer logs web-1 -c app --previous
+    """
+    session.run(lambda client: _logs(session, client, what, options))
+
+
+async def _logs(session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any]) -> None:
+    container = options["container"]
+    if options["since"] and options["since_time"]:
+        raise click.ClickException("at most one of `sinceTime` or `sinceSeconds` may be specified")
+    if options["selector"]:
+        pods = list((await client.list(Pod, session.namespace, labels=options["selector"])).items)
+    elif not what:
+        raise click.ClickException(
+            "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument "
+            "for the logs command"
+        )
+    else:
+        if len(what) == 2 and "/" not in what[0]:
+            container, what = container or what[1], what[:1]
+        target, name = await pod_target(session, client, what)
+        pods = await pods_of(session, client, target, name)
+        if len(pods) > 1:
+            click.echo(f"Found {len(pods)} pods, using pod/{pods[0].name}", err=True)
+            pods = pods[:1]
+    sources = []
+    for pod in pods:
+        if options["all_containers"]:
+            sources += [(pod, c.name) for c in (*pod.spec.init_containers, *pod.spec.containers)]
+        else:
+            sources.append((pod, container_of(pod, container)))
+    reads = [
+        _copy_log(client, _logs_request(pod, name, options), f"[pod/{pod.name}/{name}] " if options["prefix"] else "")
+        for pod, name in sources
+    ]
+    if options["follow"]:
+        await asyncio.gather(*reads)
+    else:
+        for read in reads:
+            await read
+
+
+def _logs_request(pod: Pod, container: str, options: dict[str, Any]) -> pb.LogsRequest:
+    request = pb.LogsRequest(
+        namespace=pod.namespace,
+        pod=pod.name,
+        container=container,
+        follow=options["follow"],
+        previous=options["previous"],
+        timestamps=options["timestamps"],
+        since_time=options["since_time"],
+        limit_bytes=options["limit_bytes"],
+    )
+    if options["tail"] >= 0:
+        request.tail_lines = options["tail"]
+    if options["since"]:
+        request.since_seconds = int(seconds_of(options["since"]))
+    return request
+
+
+async def show_log(client: AsyncClient, pod: Pod, container: str) -> None:
+    """Stream a container's whole log until the container exits."""
+    await _copy_log(client, pb.LogsRequest(namespace=pod.namespace, pod=pod.name, container=container, follow=True), "")
+
+
+async def _copy_log(client: AsyncClient, request: pb.LogsRequest, prefix: str) -> None:
+    out = sys.stdout.buffer
+    start_of_line = True
+    async for response in client.logs(request):
+        data = response.data
+        if prefix:
+            lines = data.split(b"\n")
+            head = prefix.encode()
+            data = (head if start_of_line else b"") + (b"\n" + head).join(
+                lines[:-1] + ([lines[-1]] if lines[-1] else [])
+            )
+            start_of_line = not lines[-1]
+            if start_of_line:
+                data += b"\n"
+        out.write(data)
+        out.flush()

@@ -1,0 +1,58 @@
+"""Resolves a command's arguments to a pod and one of its containers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.types import Pod
+from steersman_cli.commands.workloads.scale import pod_template_owner
+from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
+
+
+async def pods_of(session: Session, client: AsyncClient, target: Target, name: str) -> list[Pod]:
+    """The pod named, or a workload's pods, the most useful first (running, not terminating, ready, oldest)."""
+    namespace = namespace_for(target.info, session)
+    if target.info.kind == "Pod":
+        return [await client.get(Pod, name, namespace)]
+    labels = await pod_template_owner(client, target.info.kind, name, namespace)
+    found = list((await client.list(Pod, namespace, labels=labels)).items)
+    if not found:
+        raise click.ClickException(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")
+    return sorted(
+        found,
+        key=lambda p: (p.status.phase != "Running", p.deleting, not p.ready, p.metadata.creation_timestamp, p.name),
+    )
+
+
+async def pod_target(session: Session, client: AsyncClient, words: Sequence[str]) -> tuple[Target, str]:
+    if len(words) == 1 and "/" not in words[0]:
+        return Target(await session.kind(client, "pods")), words[0]
+    (target,) = await targets(session, client, words)
+    if len(target.names) != 1:
+        raise click.UsageError("specify one pod or workload, such as `web-1` or `deploy/web`")
+    return target, target.names[0]
+
+
+def container_of(pod: Pod, wanted: str) -> str:
+    """The named container, else the pod's default or first one, with a notice if there are others."""
+    kinds = (
+        ("", pod.spec.containers),
+        (" (init)", pod.spec.init_containers),
+        (" (ephem)", pod.spec.ephemeral_containers),
+    )
+    names = {container.name: mark for mark, containers in kinds for container in containers}
+    if wanted:
+        if wanted not in names:
+            raise click.ClickException(f"container {wanted} is not valid for pod {pod.name}")
+        return wanted
+    default = pod.metadata.annotations.get("kubectl.kubernetes.io/default-container", "")
+    if default in names:
+        return default
+    first = pod.spec.containers[0].name
+    if len(names) > 1:
+        others = ", ".join(name + mark for name, mark in names.items())
+        click.echo(f'Defaulted container "{first}" out of: {others}', err=True)
+    return first

@@ -1,0 +1,92 @@
+"""`port-forward`: forward local ports to a pod."""
+
+from __future__ import annotations
+
+import click
+
+from steersman import streams
+from steersman.client import AsyncClient
+from steersman.types import Pod, Service
+from steersman_cli.commands.containers.podcontainers import pod_target, pods_of
+from steersman_cli.framework.interrupt import interrupted
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session
+
+LOCALHOST = ("127.0.0.1", "::1")
+
+
+@click.command(name="port-forward")
+@click.option("--address", default="localhost", show_default=True, help="Addresses to listen on, separated by commas.")
+@click.argument("what", metavar="POD | TYPE/NAME")
+@click.argument("ports", nargs=-1, metavar="[LOCAL:]REMOTE…")
+@click.pass_obj
+def port_forward(session: Session, what: str, ports: tuple[str, ...], address: str) -> None:
+    """Forward local ports to a pod.
+
+    \b
+    Examples:
+      steer port-forward svc/web 8080:80
+      # Use any free local port
+      steer port-forward web-1 :80
+    """
+    if not ports:
+        raise click.ClickException("TYPE/NAME and list of ports are required for port-forward")
+    session.run(lambda client: _forward(session, client, what, ports, address))
+
+
+async def _forward(session: Session, client: AsyncClient, what: str, ports: tuple[str, ...], address: str) -> None:
+    target, name = await pod_target(session, client, (what,))
+    pod = (await pods_of(session, client, target, name))[0]
+    service = await client.get(Service, name, pod.namespace) if target.info.kind == "Service" else None
+    if pod.status.phase != "Running":
+        raise click.ClickException(
+            f"unable to forward port because pod is not running. Current status={pod.status.phase}"
+        )
+    pairs = [_pair(text, pod, service) for text in ports]
+    addresses = LOCALHOST if address == "localhost" else tuple(address.split(","))
+    forward = streams.PortForward(
+        client,
+        pod.name,
+        pairs,
+        namespace=pod.namespace,
+        addresses=addresses,
+        on_message=click.echo,
+        failed=lambda text: print_line(f"Error: {text}", err=True),
+    )
+    async with forward:
+        for remote, local in forward.ports.items():
+            for one in addresses:
+                shown = f"[{one}]" if ":" in one else one
+                click.echo(f"Forwarding from {shown}:{local} -> {remote}")
+        await interrupted()
+
+
+def _pair(text: str, pod: Pod, service: Service | None) -> tuple[int, int]:
+    """The local and the pod's port that `8080:80`, `80`, `:80` or `8080:http` means."""
+    local, colon, remote = text.partition(":")
+    remote = remote if colon else local
+    number = _pod_port(remote, pod, service)
+    if not colon:  # a name has no local meaning, a service's number stays the local one
+        return (int(remote) if remote.isdecimal() else number), number
+    if local and not (local.isascii() and local.isdecimal() and int(local) < 65536):
+        raise click.UsageError(f"error parsing local port {local!r}: it must be a number up to 65535")
+    return int(local or 0), number
+
+
+def _pod_port(text: str, pod: Pod, service: Service | None) -> int:
+    wanted: int | str = int(text) if text.isascii() and text.isdecimal() else text
+    if service is not None:
+        port = next((p for p in service.spec.ports if wanted in (p.port, p.name)), None)
+        if port is None:
+            raise click.ClickException(f"Service {service.name} does not have a service port {text}")
+        if service.headless and isinstance(wanted, int):
+            return wanted
+        wanted = port.target_port or port.port
+    if isinstance(wanted, str):
+        named = [p.container_port for c in pod.spec.containers for p in c.ports if p.name == wanted]
+        if not named:
+            raise click.ClickException(f"Pod {pod.name!r} does not have a named port {wanted!r}")
+        wanted = named[0]
+    if not 0 < wanted < 65536:
+        raise click.UsageError(f"error parsing remote port {text!r}: it must be between 1 and 65535")
+    return wanted

@@ -1,0 +1,234 @@
+"""The changes that the dashboard can make.
+
+Each action is a function of a client. The same function runs first on a simulated copy of the cluster, for the
+forecast, and then on the cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+import click
+import msgspec
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.manifests import parsed_text
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.commands.admin.drain import drain_node
+from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
+from steersman_cli.commands.workloads.rollout import KINDS as ROLLOUT_KINDS
+from steersman_cli.commands.workloads.rollout import restart_workload
+from steersman_cli.commands.workloads.rollout_history import roll_back
+from steersman_cli.commands.workloads.rollout_status import Workload
+from steersman_cli.framework.errors import with_context
+from steersman_cli.framework.manifests import parse_manifests
+from steersman_cli.framework.session import Document, Session, label_of
+from steersman_common.mergepatch import create_merge_patch
+
+DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
+EDIT_ATTEMPTS: Final = 10  # controllers may write the status between an edit's read and its write
+SOURCE: Final = "the YAML"  # what errors call the editor's text
+
+
+class _Action(msgspec.Struct, frozen=True, kw_only=True, rename="camel", tag_field="action"):
+    """An action's parameters, as the dashboard sends them."""
+
+    namespace: str = ""
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        """Make the change, and return the server's warnings. Raises ApiError, click.ClickException."""
+        raise NotImplementedError
+
+
+class Apply(_Action, frozen=True, tag="apply"):
+    """`steer apply`. `namespace` is for the objects that name none."""
+
+    text: str
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        manifests = list(parse_manifests(SOURCE, self.text))
+        if not manifests:
+            raise click.ClickException("the YAML contains no objects")
+        warnings = _repeated_keys(self.text)
+        for manifest in manifests:
+            document = manifest.document
+            (result,) = await client.apply([document], namespace=self.namespace, validation="STRICT")
+            if result.error is not None:
+                label = label_of(document["apiVersion"], document["kind"], manifest.name)
+                raise with_context(f"cannot apply {label}", result.error)
+            warnings += result.warnings
+        return warnings
+
+
+class _ObjectAction(_Action, frozen=True, kw_only=True):
+    """An action on the object that a page shows."""
+
+    api_version: str
+    kind: str
+    name: str
+    uid: str
+
+    @property
+    def type(self) -> str:
+        return f"{self.api_version}/{self.kind}"
+
+    async def read(self, client: AsyncClient) -> Document:
+        """The object, unless another one has taken its name since the page was loaded."""
+        document: Document = await client.get(self.type, self.name, self.namespace)
+        if document["metadata"].get("uid") != self.uid:
+            raise click.ClickException(f"{self.kind} {self.name} was deleted and created again: reload the page")
+        return document
+
+    async def read_workload(self, client: AsyncClient) -> Workload:
+        if self.api_version != "apps/v1" or self.kind not in ROLLOUT_KINDS:
+            raise click.ClickException(f"a {self.kind} has no rollouts")
+        return ROLLOUT_KINDS[self.kind].from_dict(await self.read(client))
+
+    async def patch(self, client: AsyncClient, patch: Document, subresource: str = "") -> list[str]:
+        request = client.patch_request(self.type, self.name, patch, self.namespace, subresource=subresource)
+        request.options.field_validation = pb.WriteOptions.STRICT
+        return list((await client.transport.unary("Objects", "Patch", request)).warnings)
+
+
+class Scale(_ObjectAction, frozen=True, tag="scale"):
+    """`steer scale`."""
+
+    replicas: int
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await self.read(client)
+        return await self.patch(client, {"spec": {"replicas": self.replicas}}, "scale")
+
+
+class Restart(_ObjectAction, frozen=True, tag="restart"):
+    """`steer rollout restart`."""
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await restart_workload(client, await self.read_workload(client))
+        return []
+
+
+class RollBack(_ObjectAction, frozen=True, tag="rollback"):
+    """`steer rollout undo`. Revision 0 is the previous one."""
+
+    revision: int = 0
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await roll_back(client, await self.read_workload(client), self.revision)
+        return []
+
+
+class Delete(_ObjectAction, frozen=True, tag="delete"):
+    """`steer delete --no-wait`."""
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await self.read(client)
+        result = await client.delete(self.type, self.name, self.namespace, propagation="Background", uid=self.uid)
+        return list(result.warnings)
+
+
+class Cordon(_ObjectAction, frozen=True, tag="cordon"):
+    """`steer cordon` and `steer uncordon`."""
+
+    unschedulable: bool
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await self.read(client)
+        return await self.patch(client, {"spec": {"unschedulable": self.unschedulable or None}})
+
+
+class Drain(_ObjectAction, frozen=True, tag="drain"):
+    """`steer drain --ignore-daemonsets`."""
+
+    force: bool = False
+    delete_emptydir_data: bool = False
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await self.read(client)
+        await drain_node(
+            client, self.name, force=self.force, delete_emptydir_data=self.delete_emptydir_data, timeout=DRAIN_TIMEOUT_S
+        )
+        return []
+
+
+class RunNow(_ObjectAction, frozen=True, tag="run"):
+    """`steer create job JOB --from cronjob/NAME`."""
+
+    job: str
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        await self.read(client)
+        job = await job_from_cronjob(Session(namespace=self.namespace), client, self.job, f"cronjob.batch/{self.name}")
+        await client.create({"apiVersion": "batch/v1", "kind": "Job", **job}, namespace=self.namespace)
+        return []
+
+
+class Edit(_ObjectAction, frozen=True, tag="edit"):
+    """`steer edit`: only the difference between `original` and `text` is written.
+
+    Others' changes to other fields are kept. If someone has changed an edited field meanwhile, the edit is refused.
+    """
+
+    original: str
+    text: str
+
+    async def perform(self, client: AsyncClient) -> list[str]:
+        original, edited = _only_document(self.original), _only_document(self.text)
+        if _identity(edited) != _identity(original):
+            raise click.ClickException(
+                "an edit cannot change apiVersion, kind, name or namespace. To create a copy, use Apply YAML"
+            )
+        patch = create_merge_patch(original, edited)
+        attempts_left = EDIT_ATTEMPTS
+        while True:
+            current = await self.read(client)
+            if conflicts := list(conflicting_fields(patch, original, current)):
+                raise click.ClickException(
+                    f"{', '.join(conflicts)} changed in the cluster while you were editing. Copy your text, cancel the "
+                    "edit, and edit again"
+                )
+            metadata = patch.get("metadata", {}) | {"resourceVersion": current["metadata"]["resourceVersion"]}
+            try:
+                return _repeated_keys(self.text) + await self.patch(client, patch | {"metadata": metadata})
+            except ApiError as error:
+                attempts_left -= 1
+                if error.reason != "Conflict" or not attempts_left:
+                    raise
+
+
+Action = Apply | Scale | Restart | RollBack | Delete | Cordon | Drain | RunNow | Edit
+
+
+def conflicting_fields(patch: Document, original: Any, current: Any, prefix: str = "") -> Iterator[str]:
+    """The fields of a merge patch that someone else has set to a third value. A list counts as one field.
+
+    >>> list(conflicting_fields({"a": {"b": 2, "c": 2}}, {"a": {"b": 1, "c": 1}}, {"a": {"b": 3, "c": 2, "d": 4}}))
+    ['a.b']
+    """
+    for key, value in patch.items():
+        before, now = (side.get(key) if isinstance(side, dict) else None for side in (original, current))
+        if isinstance(value, dict):
+            yield from conflicting_fields(value, before, now, f"{prefix}{key}.")
+        elif now not in (before, value):
+            yield f"{prefix}{key}"
+
+
+def _repeated_keys(text: str) -> list[str]:
+    """A warning for each key that valid YAML sets twice."""
+    warnings: list[str] = []
+    parsed_text(text, warnings)
+    return warnings
+
+
+def _only_document(text: str) -> Document:
+    manifests = list(parse_manifests(SOURCE, text))
+    if len(manifests) != 1:
+        raise click.ClickException(f"the YAML must contain one object, not {len(manifests)}")
+    return manifests[0].document
+
+
+def _identity(document: Document) -> tuple[Any, ...]:
+    metadata = document.get("metadata") or {}
+    return document["apiVersion"], document["kind"], metadata.get("namespace"), metadata.get("name")

@@ -1,0 +1,129 @@
+"""The requests that `steer ui` answers itself, because the REST API has no equivalent.
+
+    POST /ui/local/forecast   what an action would do
+    POST /ui/local/perform    carry out an action
+    POST /ui/local/undo       revert a change, or plan that
+    POST /ui/local/list       images, users or backups, as `steer … list -o json` prints them
+
+All of them use the credentials of the user who started `steer ui`, so the cluster authorizes and audits them as usual.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from asyncio.subprocess import DEVNULL, PIPE
+from typing import Any, Final, Literal
+
+import click
+import msgspec
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.simulation import simulate
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.commands.insight.dashboardactions import Action
+from steersman_cli.commands.insight.undo import with_time_to_simulate
+from steersman_cli.commands.insight.whatif import forecast_rows
+from steersman_cli.framework.errors import message_of
+from steersman_cli.framework.onechange import CommandTransport
+from steersman_cli.framework.session import Document, Session
+
+LIST_TIMEOUT_S: Final = 60.0  # a backup repository can be slow
+
+
+class _Undo(msgspec.Struct, frozen=True, rename="camel"):
+    revision: int
+    dry_run: bool
+    confirm: str = ""
+
+
+class _Listing(msgspec.Struct, frozen=True):
+    what: Literal["image", "user", "backup"]
+    namespace: str = ""
+
+
+class DashboardCalls:
+    """Answers the dashboard's calls for one user."""
+
+    def __init__(self, session: Session, *, read_only: bool) -> None:
+        self.read_only = read_only
+        self._session = session
+        self._simulating = asyncio.Lock()  # a member runs one simulation for each user
+
+    async def answer(self, name: str, body: bytes) -> Any:
+        """The JSON answer of a call. Raises ApiError, ConfigError."""
+        try:
+            if name == "list":
+                return await self._list(msgspec.json.decode(body, type=_Listing))
+            if self.read_only:
+                raise ApiError("Forbidden", "the dashboard is read-only: start `steer ui` without --read-only")
+            if name == "forecast":
+                return await self._forecast(msgspec.json.decode(body, type=Action))
+            if name == "perform":
+                return await self._perform(msgspec.json.decode(body, type=Action))
+            if name == "undo":
+                return await self._undo(msgspec.json.decode(body, type=_Undo))
+        except msgspec.DecodeError as error:
+            raise ApiError("BadRequest", f"invalid request: {error}") from None
+        raise ApiError("NotFound", f"this version of steer has no call {name!r}: upgrade steer")
+
+    async def _forecast(self, action: Action) -> Document:
+        async with self._simulating, self._session.connect() as client, simulate(client) as copy:
+            outcome = await _attempt(action, copy.client)
+            forecast = await copy.foretell()
+        return outcome | {
+            "effects": list(forecast_rows(forecast, action.namespace)),
+            "fields": [
+                [{"path": change.path, "before": change.before, "after": change.after} for change in thing.changes]
+                for thing in forecast.changed
+            ],
+            "hidden": forecast.hidden,
+            "assumptions": list(forecast.assumptions),
+        }
+
+    async def _perform(self, action: Action) -> Document:
+        """`revision` is for undo. An action that fails halfway has both an error and a revision."""
+        async with self._session.connect() as client:
+            outcome = await _attempt(action, client)
+            assert isinstance(client.transport, CommandTransport)
+            return outcome | {"revision": client.transport.first_revision}
+
+    async def _undo(self, undo: _Undo) -> Document:
+        session = with_time_to_simulate(self._session)
+        async with session.connect() as client:
+            change = pb.ChangeName(revision=undo.revision)
+            return (
+                await client.undo(change, dry_run=undo.dry_run, confirm=undo.confirm, timeout=session.timeout)
+            ).to_dict()
+
+    async def _list(self, listing: _Listing) -> Any:
+        """Run the command in a process of its own, because it blocks and prints its result."""
+        session = self._session
+        options = {"config": session.config, "cluster": session.cluster, "namespace": listing.namespace}
+        flags = [f"--{name}={value}" for name, value in options.items() if value]
+        flags += [
+            f"--as{header.removeprefix('impersonate').removesuffix('-user')}={value}"
+            for header, value in session.acting
+        ]
+        words = ("-P", "-m", "steersman_cli", *flags, listing.what, "list", "-o", "json")
+        process = await asyncio.create_subprocess_exec(sys.executable, *words, stdin=DEVNULL, stdout=PIPE, stderr=PIPE)
+        try:
+            async with asyncio.timeout(LIST_TIMEOUT_S):
+                output, errors = await process.communicate()
+        except TimeoutError:
+            raise ApiError("Timeout", f"`steer {listing.what} list` did not finish in {LIST_TIMEOUT_S:g} s") from None
+        finally:
+            if process.returncode is None:
+                process.kill()
+        if process.returncode:
+            raise ApiError("BadRequest", errors.decode(errors="replace").strip().removeprefix("error: "))
+        return msgspec.json.decode(output)
+
+
+async def _attempt(action: Action, client: AsyncClient) -> Document:
+    """Perform an action, and return its warnings and its error in the words of the command line."""
+    try:
+        return {"warnings": await action.perform(client), "error": ""}
+    except (ApiError, click.ClickException) as error:
+        return {"warnings": [], "error": message_of(error).removeprefix("error: ")}

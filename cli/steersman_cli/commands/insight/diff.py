@@ -1,0 +1,423 @@
+"""`diff` and `history`: compare manifests or points in time, and list the changes to an object."""
+
+from __future__ import annotations
+
+import datetime as dt
+import difflib
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import click
+import msgspec
+
+from steersman.answers import Finding
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, parse_time
+from steersman.errors import ApiError
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
+from steersman_cli.formats.documents import print_documents, yaml_text
+from steersman_cli.framework.errors import print_errors
+from steersman_cli.framework.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.output import print_rows
+from steersman_cli.framework.session import Session, Target, label_of, namespace_for, single_target, targets
+from steersman_common.changes import IGNORED, LAST_APPLIED, changes
+from steersman_common.durations import human_duration
+from steersman_common.terminal import printable
+
+Document = dict[str, Any]
+Identity = tuple[str, str, str, str]  # api version, kind, namespace, name
+PATHS_SHOWN = 3  # changed fields in a row of `history`; -o wide has all
+LINKS_SHOWN = 3  # of the chain of causes there; -o wide has all
+VALUE_SHOWN = 32  # characters of a value there
+NOISY_KINDS = ("events", "leases")  # kinds that `diff` leaves out unless they are named: they change all the time
+
+
+Pair = tuple[Document | None, Document | None]
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="[TYPE [NAME…] | TYPE/NAME…]")
+@files_option
+@recursive_option
+@click.option("--server-side", is_flag=True, help="With -f, compare against the result of a server-side apply.")
+@click.option(
+    "--force-conflicts", is_flag=True, help="With --server-side, take ownership of fields that other managers own."
+)
+@click.option(
+    "--from",
+    "start",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Start of the comparison: a revision, a duration ago or a time.",
+)
+@click.option("--to", "end", default="0s", metavar="REVISION|10m|TIME", help="End of the comparison.  [default: now]")
+@selector_option
+@all_namespaces_option
+@click.option("-o", "--output", type=click.Choice(["diff", "json"]), default="diff", help="Output format.")
+@click.option("--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to color the diff.")
+@click.pass_obj
+def diff(
+    session: Session,
+    /,
+    what: tuple[str, ...],
+    files: tuple[str, ...],
+    start: str,
+    end: str,
+    output: str,
+    color: str,
+    **options: Any,
+) -> int:
+    """Compare the cluster with manifests, or with an earlier point in time.
+
+    With --from and no resource type, everything except Events and Leases is compared. The exit code is 0 if there are
+    no differences, 1 if there are, and 2 on errors.
+
+    \b
+    Examples:
+      steer diff -f web.yaml
+      steer diff --from 10m deployments
+    """
+
+    async def work(client: AsyncClient) -> list[Pair]:
+        if files:
+            return await _pairs_for_manifests(
+                session, client, read_manifests(files, recursive=options["recursive"]), options
+            )
+        return await _pairs_over_time(session, client, what, (start, end), options)
+
+    try:
+        if bool(files) == bool(start):
+            raise click.UsageError("specify either manifests with -f, or a point in time with --from")
+        found = [pair for pair in session.run(work) if differ(*pair)]
+    except (ApiError, click.ClickException) as error:
+        print_errors(error)
+        return 2
+    if output == "json":
+        click.echo(json.dumps([change_document(*pair) for pair in found], indent=2))
+    else:
+        for pair in found:
+            for line in map(printable, unified(*pair)):
+                click.echo(coloured(line) if color != "never" else line, color=True if color == "always" else None)
+    return 1 if found else 0
+
+
+async def _pairs_for_manifests(
+    session: Session, client: AsyncClient, found: list[Manifest], options: dict[str, Any]
+) -> list[Pair]:
+    """What is there now, and what would be there if the manifests were applied."""
+    pairs: list[Pair] = []
+    for manifest, (target, namespace) in zip(found, await targets_of(session, client, found), strict=True):
+        (planned,) = await client.apply(
+            [manifest.document],
+            namespace=session.namespace,
+            dry_run=True,
+            server_side=options["server_side"],
+            force=options["force_conflicts"],
+            timeout=session.timeout,
+        )
+        now = None
+        if planned.outcome != "CREATED":
+            now = await client.get(target.key, manifest.name, namespace, timeout=session.timeout)
+        pairs.append((now, planned.document))
+    return pairs
+
+
+async def _pairs_over_time(
+    session: Session, client: AsyncClient, what: tuple[str, ...], times: tuple[str, str], options: dict[str, Any]
+) -> list[Pair]:
+    """The selected objects as they were at two points in time."""
+    everywhere = options["all_namespaces"]
+    found = await targets(session, client, what) if what else await _everything(session, client)
+    if everywhere and any(target.names for target in found):
+        raise click.UsageError("a resource cannot be retrieved by name across all namespaces")
+    first, last = [await client.moment(at, timeout=session.timeout) for at in times]
+    if first.revision > last.revision:
+        raise click.UsageError(f"--from (revision {first.revision}) comes after --to (revision {last.revision})")
+    pairs: list[Pair] = []
+    refusals: list[ApiError] = []
+    for target in found:
+        try:
+            old = await _state(session, client, target, first.revision, options["selector"], everywhere=everywhere)
+            new = await _state(session, client, target, last.revision, options["selector"], everywhere=everywhere)
+        except ApiError as error:
+            if what or error.reason != "Forbidden":
+                raise
+            refusals.append(error)
+            continue
+        present = sorted(old.keys() | new.keys())
+        missing = set(target.names) - {name for *_, name in present}
+        if missing:
+            raise click.ClickException(
+                f"{target.resource} {', '.join(sorted(missing))}: not found at either point in time"
+            )
+        pairs += [(old.get(key), new.get(key)) for key in present]
+    if len(refusals) == len(found) > 0:
+        raise refusals[0]
+    if refusals:
+        click.echo(f"{len(refusals)} of {len(found)} kinds were not compared: you may not list them", err=True)
+    return pairs
+
+
+async def _everything(session: Session, client: AsyncClient) -> list[Target]:
+    kinds = await session.kinds(client)
+    return [Target(info) for info in kinds if "list" in info.verbs and info.plural not in NOISY_KINDS]
+
+
+async def _state(
+    session: Session, client: AsyncClient, target: Target, revision: int, selector: str, *, everywhere: bool
+) -> dict[Identity, Document]:
+    """The selected objects, as they were at a revision."""
+    namespace = namespace_for(target.info, session, everywhere=everywhere)
+    found: list[Document] = []
+    for name in target.names:
+        try:
+            found.append(await client.get(target.key, name, namespace, revision=revision, timeout=session.timeout))
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+    if not target.names:
+        listed = await client.list(target.key, namespace, labels=selector, revision=revision, timeout=session.timeout)
+        found += listed.items
+    return {identity(document): document for document in found}
+
+
+def identity(document: Document) -> Identity:
+    metadata = document["metadata"]
+    return document["apiVersion"], document["kind"], metadata.get("namespace", ""), metadata["name"]
+
+
+def differ(old: Document | None, new: Document | None) -> bool:
+    """Whether two states of an object differ in more than what every write changes."""
+    return old is None or new is None or bool(changes(old, new))
+
+
+def change_document(old: Document | None, new: Document | None) -> Document:
+    """A difference for `-o json`: the object, the type of change and the fields."""
+    present = new or old
+    assert present is not None
+    api_version, kind, namespace, name = identity(present)
+    found: Document = {"apiVersion": api_version, "kind": kind, "namespace": namespace, "name": name}
+    found["change"] = "created" if old is None else "deleted" if new is None else "changed"
+    if old is not None and new is not None:
+        differences = changes(masked(old, new), masked(new, old, "after"))
+        found["fields"] = [_field(change.path, change.before, change.after) for change in differences]
+    return found
+
+
+def _field(path: str, before: Any, after: Any) -> Document:
+    field: Document = {"path": path}
+    for name, value in (("from", before), ("to", after)):
+        if isinstance(value, dict | list | str | int | float | None):
+            field[name] = value
+    return field
+
+
+def unified(old: Document | None, new: Document | None) -> Iterator[str]:
+    """The difference as lines of a unified diff of YAML."""
+    present = new or old
+    assert present is not None
+    api_version, kind, namespace, name = identity(present)
+    label = label_of(api_version, kind, name) + (f" (namespace {namespace})" if namespace else "")
+    shown = (masked(old, new) if old else None, masked(new, old, "after") if new else None)
+    sides = [yaml_text(_without_volatile_metadata(side)).splitlines() if side is not None else [] for side in shown]
+    names = [label if side is not None else "/dev/null" for side in (old, new)]
+    return difflib.unified_diff(sides[0], sides[1], names[0], names[1], lineterm="")
+
+
+def _without_volatile_metadata(document: Document) -> Document:
+    """Without the metadata that every write changes."""
+    metadata = {key: value for key, value in document["metadata"].items() if f"metadata.{key}" not in IGNORED}
+    annotations = {
+        key: value for key, value in (metadata.pop("annotations", None) or {}).items() if key != LAST_APPLIED
+    }
+    if annotations:
+        metadata["annotations"] = annotations
+    return {**document, "metadata": metadata}
+
+
+def masked(document: Document, other: Document | None, mark: str = "before") -> Document:
+    """A Secret with its values hidden, but so that one still sees which differ from the other side's."""
+    if document["kind"] != "Secret":
+        return document
+    theirs = (other or {}).get("data") or {}
+    data = {
+        key: "***" if other is None or theirs.get(key, value) == value else f"*** ({mark})"
+        for key, value in (document.get("data") or {}).items()
+    }
+    return {**document, "data": data}
+
+
+def coloured(line: str) -> str:
+    """A diff's line as terminals show it."""
+    if line.startswith(("---", "+++")):
+        return click.style(line, bold=True)
+    colours = {"+": "green", "-": "red", "@": "cyan"}
+    return click.style(line, fg=colours[line[0]]) if line[:1] in colours else line
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="[TYPE NAME | TYPE/NAME]")
+@click.option("--limit", default=0, help="Maximum number of recent changes to show.  [default: all that are retained]")
+@click.option("--show", default=0, metavar="REVISION", help="Print the whole object as it was at this revision.")
+@click.option("-o", "--output", type=click.Choice(["wide", "json"]), help="Output format.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@click.pass_obj
+def history(
+    session: Session, what: tuple[str, ...], limit: int, show: int, output: str | None, no_headers: bool
+) -> int:
+    """Show who changed an object, when and why.
+
+    Without an object, list the recent changes made by users. Pass the revisions to `steer undo` or `steer trace`.
+
+    \b
+    Examples:
+      steer history
+      steer history deploy/web -o wide
+      steer history deploy/web --show 812
+    """
+    if not what:
+        return _changes(session, limit, output, headers=not no_headers)
+
+    async def work(client: AsyncClient) -> tuple[Target, pb.HistoryResponse]:
+        target, name = await single_target(session, client, what)
+        namespace = namespace_for(target.info, session)
+        return target, await client.history(
+            target.key, name, namespace, limit=0 if show else limit, timeout=session.timeout
+        )
+
+    _, answer = session.run(work)
+    if show:
+        print_documents([_object_at_revision(answer, show)], "json" if output == "json" else "yaml", single=True)
+    elif output == "json":
+        click.echo(json.dumps(history_document(answer), indent=2))
+    else:
+        print_rows(history_rows(answer, SystemClock().now(), headers=not no_headers, wide=output == "wide"))
+        if answer.more or any(entry.before_forgotten for entry in answer.entries):
+            reason = "--limit" if answer.more else f"history begins at revision {answer.oldest_revision}"
+            click.echo(f"older changes are not shown: {reason}", err=True)
+    return 0
+
+
+def _changes(session: Session, limit: int, output: str | None, *, headers: bool) -> int:
+    """The newest changes, in the namespace if one was named."""
+
+    async def work(client: AsyncClient) -> list[Finding]:
+        place = session.namespace if session.explicit_namespace else ""
+        return await client.changes(place, limit=limit, timeout=session.timeout)
+
+    found = session.run(work)
+    if output == "json":
+        click.echo(json.dumps([change.to_dict() for change in found], indent=2))
+        return 0
+    rows = [["REVISION", "AGE", "CHANGE"]] if headers else []
+    now = SystemClock().now()
+    for change in found:
+        others = change.findings if output == "wide" else change.findings[:2]
+        left = len(change.findings) - len(others)
+        text = "; ".join((change.text, *(other.text for other in others), *([f"{left} more"] if left else [])))
+        rows.append([str(change.revision), human_duration((now - parse_time(change.time)).total_seconds()), text])
+    print_rows(rows)
+    return 0
+
+
+def _object_at_revision(answer: pb.HistoryResponse, revision: int) -> Document:
+    for entry in answer.entries:
+        if entry.revision == revision and entry.object.json:
+            return msgspec.json.decode(entry.object.json)
+    known = ", ".join(str(entry.revision) for entry in answer.entries)
+    raise click.ClickException(f"revision {revision} did not change this object; its revisions are {known}")
+
+
+def history_rows(answer: pb.HistoryResponse, now: dt.datetime, *, headers: bool, wide: bool = False) -> list[list[str]]:
+    """A row for each write."""
+    rows = [["REVISION", "TIME", "AGE", "WHO", "CAUSED BY", "CHANGED"]] if headers else []
+    for entry in answer.entries:
+        time = parse_time(entry.time)
+        rows.append(
+            [
+                str(entry.revision),
+                time.strftime("%Y-%m-%d %H:%M:%S"),
+                human_duration((now - time).total_seconds()),
+                entry.cause.actor or "<unknown>",
+                chain_text(entry, None if wide else LINKS_SHOWN) or _compacted_cause(entry.cause),
+                changed_text(entry, None if wide else PATHS_SHOWN),
+            ]
+        )
+    return rows
+
+
+def chain_text(entry: pb.HistoryEntry, most: int | None) -> str:
+    """What led to a write, nearest first; of a long chain the nearest and the first of all."""
+    links = [f"{link.revision} {link.actor}" for link in entry.chain]
+    if most is not None and len(links) > most:
+        links = [*links[: most - 1], "…", links[-1]]
+    return " < ".join(links)
+
+
+def _compacted_cause(cause: pb.Cause) -> str:
+    """The revision of a cause whose history has been compacted."""
+    return f"{cause.revision} <compacted>" if cause.revision else "-"
+
+
+def changed_text(entry: pb.HistoryEntry, most: int | None) -> str:
+    """What a write did, in a line; at most so many fields."""
+    if entry.kind == pb.WatchEvent.ADDED:
+        return "created"
+    if entry.kind == pb.WatchEvent.DELETED:
+        return "deleted"
+    if entry.before_forgotten:
+        return "<previous state was compacted>"
+    secret = entry.object.kind == "Secret"
+    texts = [
+        change.path
+        if secret or _is_long(change)
+        else f"{change.path}: {_short(change.before)} -> {_short(change.after)}"
+        for change in entry.changes
+    ]
+    if not texts:
+        return "nothing"
+    left = len(texts) - most if most is not None else 0
+    return ", ".join(texts[:most]) + (f", … {left} more" if left > 0 else "")
+
+
+def _is_long(change: pb.FieldChange) -> bool:
+    return any(len(value) > VALUE_SHOWN or value[:1] in ("{", "[") for value in (change.before, change.after))
+
+
+def _short(value: str) -> str:
+    return value.strip('"') or "<none>"
+
+
+def history_document(answer: pb.HistoryResponse) -> Document:
+    """The history for `-o json`."""
+    return {
+        "oldestRevision": answer.oldest_revision,
+        "oldestTime": answer.oldest_time,
+        "more": answer.more,
+        "entries": [
+            {
+                "revision": entry.revision,
+                "time": entry.time,
+                "change": pb.WatchEvent.Kind.Name(entry.kind),
+                "actor": entry.cause.actor,
+                "causedBy": [_link(link) for link in entry.chain],
+                "fields": [
+                    {"path": change.path}
+                    | {
+                        name: json.loads(value)
+                        for name, value in (("from", change.before), ("to", change.after))
+                        if value
+                    }
+                    for change in entry.changes
+                ],
+                "beforeForgotten": entry.before_forgotten,
+            }
+            for entry in answer.entries
+        ],
+    }
+
+
+def _link(link: pb.HistoryLink) -> Document:
+    return {"revision": link.revision, "actor": link.actor, "time": link.time}

@@ -1,0 +1,133 @@
+"""`policy`: test Python policies on a copy of the cluster, and install them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from steersman._policyfile import DEFAULT_MEMORY_MIB, policy_functions
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.manifests import Document
+from steersman.simulation import Simulation, simulate
+from steersman.texts import read_text
+from steersman.v1 import objects_pb2 as pb
+from steersman.v1 import simulation_pb2
+from steersman_cli.commands.insight.whatif import lines_of
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.session import Session
+
+KIND: Final = "steersman.io/v1/PythonPolicy"
+MAX_OBJECTS_TESTED: Final = 500  # objects of a kind that a policy is tried on
+SERVER_METADATA: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
+
+
+@click.group(cls=LazyGroup)
+def policy() -> None:
+    """Manage policies written in Python.
+
+    See docs/guides/policies.md.
+
+    \b
+    Examples:
+      steer policy apply require_owner.py
+    """
+
+
+@policy.command()
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
+@click.option("--name", default="", help="Name of the policy.  [default: derived from the file name]")
+@click.option("--timeout", default=1.0, show_default=True, help="Time limit for each function call, in seconds.")
+@click.option(
+    "--memory", default=DEFAULT_MEMORY_MIB, show_default=True, help="Memory limit for the policy's process, in MiB."
+)
+@click.option("--dry-run", is_flag=True, help="Test the policy on a copy of the cluster without installing it.")
+@format_option
+@click.pass_obj
+def apply(session: Session, file: Path, name: str, timeout: float, memory: int, dry_run: bool, output: str) -> None:
+    """Test a Python policy on a copy of the cluster, then install it.
+
+    \b
+    Examples:
+      steer policy apply require_owner.py --dry-run
+      steer policy apply require_owner.py
+    """
+    source = read_text(file)
+    name = name or file.stem.replace("_", "-").lower()
+    document = {
+        "apiVersion": "steersman.io/v1",
+        "kind": "PythonPolicy",
+        "metadata": {"name": name},
+        "spec": {
+            "source": source,
+            "functions": policy_functions(name, source, memory),
+            "timeoutSeconds": timeout,
+            "memoryMiB": memory,
+        },
+    }
+
+    async def work(client: AsyncClient) -> tuple[Counter[str], simulation_pb2.Forecast]:
+        async with simulate(client) as copy:
+            await copy.client.apply(document, check=True)
+            refused = await count_rejections(copy, document)
+            forecast = await copy.foretell()
+            stored = await copy.client.get(KIND, name, "")
+        for condition in (stored.get("status") or {}).get("conditions", ()):
+            if condition["type"] == "Working" and condition["status"] == "False":
+                raise click.ClickException(f"{file} was not applied: {condition['message']}")
+        if not dry_run:
+            await client.apply(document, check=True)
+        return refused, forecast
+
+    refused, forecast = session.run(work)
+    done = "tried" if dry_run else "applied"
+    if output == "json":
+        functions = document["spec"]["functions"]  # type: ignore[index]
+        print_json({"name": name, "done": done, "functions": functions, "refused": dict(refused)})
+        return
+    print_line(f"pythonpolicy.steersman.io/{name} applied{' (dry run)' if dry_run else ''}")
+    for reason, count in refused.most_common():
+        print_line(f"{count} existing objects would be rejected if they were created now: {reason}")
+    mine = [one for one in forecast.made if one.kind != "PythonPolicy"]
+    if mine:
+        print_line("The policy creates:")
+        own = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=mine)
+        for line in list(lines_of(own, session.namespace))[:-1]:
+            print_line(f"  {line}")
+
+
+async def count_rejections(copy: Simulation, document: Document) -> Counter[str]:
+    """Count the existing objects that the policy would reject, by reason. Raises click.ClickException if the policy
+    fails.
+    """
+    functions = [one for one in document["spec"]["functions"] if one["role"] in ("validate", "mutate")]
+    refused: Counter[str] = Counter()
+    for resource in sorted({resource for one in functions for resource in one.get("resources", ())}):
+        for item in (await copy.client.list(resource, limit=MAX_OBJECTS_TESTED)).items:
+            try:
+                warnings = await _dry_run_create(copy.client, item)
+            except ApiError as error:
+                if "policy '" in error.message:
+                    refused[error.message.partition("policy '")[2].partition(": ")[2]] += 1
+                continue
+            failed = next((text for text in warnings if "was not heeded" in text), "")
+            if failed:
+                raise click.ClickException(f"the policy was not applied because it fails on {resource}: {failed}")
+    return refused
+
+
+async def _dry_run_create(client: AsyncClient, item: dict[str, Any]) -> list[str]:
+    """Ask whether an object like this one could be made; return the warnings. Raises ApiError."""
+    metadata = {key: value for key, value in item["metadata"].items() if key not in (*SERVER_METADATA, "name")}
+    metadata["generateName"] = f"{item['metadata']['name'][:50]}-"
+    document = {**item, "metadata": metadata}
+    document.pop("status", None)
+    request = client.create_request(document, metadata.get("namespace", ""))
+    request.options.dry_run = True
+    request.options.field_validation = pb.WriteOptions.IGNORE
+    answer = await client.transport.unary("Objects", "Create", request)
+    return list(answer.warnings)

@@ -1,0 +1,105 @@
+"""`trace`: a timeline of the steps from a change until its containers were ready."""
+
+from __future__ import annotations
+
+import datetime as dt
+import json
+import os
+import shutil
+from collections.abc import Iterator
+from typing import Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock
+from steersman.traces import Span, Trace
+from steersman_cli.commands.insight.changes import change_named
+from steersman_cli.framework.output import format_option
+from steersman_cli.framework.session import Session
+from steersman_common.terminal import printable
+
+ENDPOINTS: Final = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT")
+WIDTH: Final = 100
+BAR: Final = 30  # the least width of the bars
+COLOURS: Final = {"schedule": "cyan", "setup": "blue", "pull": "magenta", "start": "yellow", "probe": "green"}
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
+@format_option
+@click.pass_obj
+def trace(session: Session, what: tuple[str, ...], output: str) -> int:
+    """Show a timeline from a change until its containers were ready.
+
+    If OTEL_EXPORTER_OTLP_ENDPOINT is set, the trace is also exported there.
+
+    \b
+    Examples:
+      steer trace deploy/web
+      steer trace 812 -o json
+    """
+
+    async def work(client: AsyncClient) -> Trace:
+        return await client.trace(await change_named(session, client, what), timeout=session.timeout)
+
+    found = session.run(work)
+    if output == "json":
+        click.echo(json.dumps(found.to_dict(), indent=2))
+    else:
+        for line in waterfall(found, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
+            click.echo(line)
+    endpoint = next((os.environ[name] for name in ENDPOINTS if os.environ.get(name)), "")
+    if endpoint:
+        from steersman_cli.otlp import export  # noqa: PLC0415 - an optional extra, and slow to import
+
+        click.echo(f"sent {export(found, SystemClock().now())} spans to {endpoint}", err=True)
+    return 0
+
+
+def waterfall(found: Trace, now: dt.datetime, width: int = WIDTH) -> Iterator[str]:
+    """The lines of a trace."""
+    begun, whole = _time(found.span.start), max(found.seconds, 0.001)
+    state = "until everything was ready" if found.done else "so far, not yet ready"
+    if not found.span.spans:
+        yield f"{printable(found.span.name)} (revision {found.revision}): no containers had to be started"
+        return
+    if found.summary:  # servers of version 0.2.0 send none
+        yield printable(found.summary)
+    yield f"{printable(found.span.name)} (revision {found.revision}): {seconds(found.seconds)} {state}"
+    rows = list(_rows(found.span.spans, 0))
+    names = [f"{'  ' * depth}{printable(span.name)}" for depth, span in rows]
+    most = max(width - BAR - 12, 20)
+    column = min(max(map(len, names), default=0), most)
+    bar = max(width - column - 12, BAR)
+    for name, (_, span) in zip(names, rows, strict=True):
+        ended = _time(span.end) if span.end else now
+        start = min(max((_time(span.start) - begun).total_seconds() / whole, 0.0), 1.0)
+        part = min(max((ended - _time(span.start)).total_seconds() / whole, 0.0), 1.0 - start)
+        left = min(int(start * bar), bar - 1)
+        length = min(max(round(part * bar), 1), bar - left)
+        drawn = click.style("█" * length, fg=COLOURS.get(span.kind))
+        took = seconds((ended - _time(span.start)).total_seconds()) + ("" if span.end else " …")
+        shown = name if len(name) <= column else f"{name[: column - 1]}…"
+        yield f"{shown.ljust(column)}  {' ' * left}{drawn}{' ' * (bar - left - length)} {took}"
+    if found.shares and found.done:  # they leave out the steps that have not ended
+        yield "share of pod startup time: " + ", ".join(f"{kind} {share:.0%}" for kind, share in found.shares.items())
+
+
+def _rows(spans: tuple[Span, ...], depth: int) -> Iterator[tuple[int, Span]]:
+    for span in spans:
+        yield depth, span
+        yield from _rows(span.spans, depth + 1)
+
+
+def _time(text: str) -> dt.datetime:
+    return dt.datetime.fromisoformat(text)
+
+
+def seconds(value: float) -> str:
+    """A duration with three digits.
+
+    >>> seconds(0.0123), seconds(1.234), seconds(75.0)
+    ('12 ms', '1.23 s', '75.0 s')
+    """
+    return f"{value * 1000:.0f} ms" if value < 1 else f"{value:.2f} s" if value < 10 else f"{value:.1f} s"

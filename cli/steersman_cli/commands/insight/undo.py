@@ -1,0 +1,197 @@
+"""`undo`: revert a change in all the objects that it wrote."""
+
+from __future__ import annotations
+
+import copy
+import hashlib
+import json
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import click
+import msgspec
+
+from steersman import config as configuration
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.transport import DEFAULT_TIMEOUT_S
+from steersman.types.core import ObjectReference
+from steersman.undoing import CONFIRM_ALL, Undoing
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.commands.insight.changes import change_named
+from steersman_cli.framework.output import format_option, print_line, print_warnings
+from steersman_cli.framework.session import Session, label_of
+from steersman_common.terminal import printable
+
+TIMEOUT_S: Final = 90.0
+OLD_MEMBER: Final = "the member runs an older version, which does not simulate it"
+ACTION_TEXTS: Final = {
+    "change": "reverted",
+    "create": "recreated",
+    "delete": "deleted",
+    "none": "unchanged",
+}
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
+@click.option("--dry-run", is_flag=True, help="Show what would be reverted without changing anything.")
+@click.option(
+    "-y", "--yes", is_flag=True, help="Do not ask before deleting data, or objects that the change did not create."
+)
+@click.option("--partial", is_flag=True, help="Skip the objects that cannot be reverted, and revert the others.")
+@format_option
+@click.pass_obj
+def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, partial: bool, output: str) -> int:
+    """Revert a change.
+
+    A change is everything that one command wrote. Specify its revision from `steer history`, or an object to select
+    the last change that wrote it. The whole change is reverted: if the object came in an apply, so are all other
+    objects of that apply.
+
+    The undo is simulated first. Nothing is reverted if a write would fail, or if the same fields have been changed
+    since. If the undo would delete data, or objects that the change did not create, it lists them and asks.
+
+    A deleted claim gets its data back from the trash. Repeating an interrupted undo finishes it. A finished undo can
+    itself be undone.
+
+    \b
+    Examples:
+      steer undo deploy/web
+      steer undo 812 --dry-run
+    """
+    session = with_time_to_simulate(session)
+    marker = _marker(session, what)
+
+    def request(confirm: str, revision: int = 0) -> Undoing:
+        async def work(client: AsyncClient) -> Undoing:
+            change = pb.ChangeName(revision=revision) if revision else await change_named(session, client, what)
+            moment = await client.moment()
+            if not (moment.simulates_undo or confirm or dry_run):
+                plan = await client.undo(change, dry_run=True)
+                if any(step.action == "delete" for step in plan.steps) and not _has_conflicts(plan):
+                    return msgspec.structs.replace(plan, confirmation=CONFIRM_ALL, forecast_error=OLD_MEMBER)
+            started_at = 0 if dry_run or what[0].isdecimal() else _started_at(marker, moment.revision)
+            return await client.undo(
+                change,
+                dry_run=dry_run,
+                timeout=session.timeout,
+                confirm=confirm,
+                partial=partial,
+                started_at=started_at,
+            )
+
+        try:
+            return session.run(work)
+        except ApiError as error:
+            if error.reason in ("NotFound", "Forbidden", "BadRequest"):  # nothing was written
+                _remove(marker)
+            raise
+
+    result = request(CONFIRM_ALL if yes else "")
+    while result.confirmation and not dry_run:
+        _remove(marker)
+        for step in result.steps:
+            click.echo(printable(f"{_label(step.object)} would be {ACTION_TEXTS[step.action]}"), err=True)
+        _print_losses(result, "would delete")
+        if not (sys.stdin.isatty() and click.confirm("Undo the change?", err=True)):
+            break
+        result = request(result.confirmation, result.revision)
+    if output == "json":
+        click.echo(json.dumps(result.to_dict(), indent=2))
+    elif dry_run:
+        _print_steps(result, " (dry run)", refused=_has_conflicts(result) and not partial)
+        _print_losses(result, "would delete")
+    elif not result.confirmation:
+        _print_steps(result, "", refused=_has_conflicts(result) and not result.undone_by)
+        if yes or result.forecast_error:
+            _print_losses(result, "deletes")
+        if result.done and result.undone_by:
+            click.echo(f"change {result.revision} was undone. To redo it, run: steer undo {result.undone_by}")
+        elif result.done:
+            click.echo("nothing to undo: the objects are as before, or their controller recreates them")
+    if not dry_run:
+        _remove(marker)
+    if result.done or (dry_run and not any(step.conflicts or step.error for step in result.steps)):
+        return 0
+    click.echo(f"error: change {result.revision} {_failure(result, dry_run=dry_run)}", err=True)
+    return 1
+
+
+def with_time_to_simulate(session: Session) -> Session:
+    """A session with a longer default timeout."""
+    session = copy.copy(session)
+    if session.timeout == DEFAULT_TIMEOUT_S:
+        session.timeout = TIMEOUT_S
+    return session
+
+
+def _remove(marker: Path) -> None:
+    with suppress(OSError):
+        marker.unlink()
+
+
+def _marker(session: Session, what: tuple[str, ...]) -> Path:
+    """The file that exists from the start of this command until its result has been printed."""
+    cluster = configuration.load(session.config, session.cluster)
+    command = repr((cluster.name, cluster.members, session.namespace, what))
+    return configuration.default_path().with_name(f"undo-{hashlib.sha256(command.encode()).hexdigest()[:16]}")
+
+
+def _started_at(marker: Path, revision: int) -> int:
+    """The revision before this command's first attempt. Without it, a repeat after a lost reply would redo the change."""
+    with suppress(OSError, ValueError):
+        return int(marker.read_text())
+    with suppress(OSError):  # a read-only home directory must not prevent an undo
+        marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        marker.write_text(str(revision))
+    return revision
+
+
+def _has_conflicts(result: Undoing) -> bool:
+    return any(step.conflicts for step in result.steps)
+
+
+def _failure(result: Undoing, *, dry_run: bool) -> str:
+    if dry_run:
+        return "cannot be undone completely"
+    if result.confirmation:
+        return f"was not undone. To confirm it, run: steer undo {result.revision} --yes"
+    if result.undone_by:
+        return (
+            f"was only partly undone. `steer undo {result.revision}` tries the rest again, and "
+            f"`steer undo {result.undone_by}` reverts this undo"
+        )
+    if not _has_conflicts(result):
+        return "was not undone"
+    has_others = any(step.action != "none" and not step.conflicts for step in result.steps)
+    return "was not undone because of these conflicts" + (". --partial reverts the other objects" if has_others else "")
+
+
+def _label(about: ObjectReference) -> str:
+    return label_of(about.api_version, about.kind, about.name)
+
+
+def _print_steps(result: Undoing, suffix: str, *, refused: bool) -> None:
+    for step in result.steps:
+        problems = list(filter(None, (*step.conflicts, step.error)))
+        for problem in problems:
+            click.secho(printable(f"{_label(step.object)}: {problem}"), fg="red")
+        if not problems and not refused:
+            fields = f": {', '.join(step.fields)}" if step.fields else ""
+            print_line(f"{_label(step.object)} {ACTION_TEXTS[step.action]}{fields}{suffix}")
+            print_warnings(step.warnings)
+
+
+def _print_losses(result: Undoing, verb: str) -> None:
+    if result.losses or result.hidden_losses:
+        click.echo(f"Undoing change {result.revision} {verb}:", err=True)
+    for loss in result.losses:
+        place = f" in {loss.object.namespace}" if loss.object.namespace else ""
+        click.echo(printable(f"  {_label(loss.object)}{place}: {loss.reason}"), err=True)
+    if result.hidden_losses:
+        click.echo(f"  objects that you are not allowed to read: {result.hidden_losses}", err=True)
+    if result.forecast_error:
+        print_warnings([f"cannot predict the effects of the undo: {result.forecast_error}"])

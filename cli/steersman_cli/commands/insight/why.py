@@ -1,0 +1,211 @@
+"""`why`: explain an object's state in one sentence, with the evidence.
+
+steer why                            everything that is wrong
+steer why pod/web-1                  why it waits, restarts, is not ready, is on that node, or is gone
+steer why svc/web --from client      why this pod does not reach it
+steer why https://shop.example/cart  where a request through an Ingress or Gateway fails
+steer why deploy/web --since 30m     what changed since it worked
+steer why delete pods                which role lets you, or would
+steer why -f web.yaml                why the cluster refuses it
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import json
+import shutil
+import textwrap
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+import click
+
+from steersman.answers import Answer, Finding, LogReference
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, parse_time
+from steersman.errors import ApiError
+from steersman.v1.streams_pb2 import LogsRequest
+from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.output import format_option, print_line
+from steersman_cli.framework.session import Session, Target, namespace_for, single_target, targets
+from steersman_common.durations import human_duration
+from steersman_common.terminal import printable
+
+COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}
+VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
+LOG_LINES: Final = 5  # of a container that logs the cause itself
+WIDTH: Final = 100  # when the terminal's width is unknown
+
+AnswerWithLog = tuple[Answer, list[str]]  # with the end of the output that it points to
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="[[TYPE] NAME | TYPE/NAME | URL | VERB TYPE[/NAME]]")
+@files_option
+@recursive_option
+@click.option(
+    "--at",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Explain the state at an earlier point: a revision, a duration ago or a time.",
+)
+@click.option(
+    "--since",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Show what has changed since this point, when the object last worked.",
+)
+@click.option("--from", "client", default="", metavar="POD", help="For a Service, follow a connection from this pod.")
+@format_option
+@click.pass_obj
+def why(
+    session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, output: str, **options: str
+) -> int:
+    """Explain why an object is in its current state, and how to fix it.
+
+    Without arguments, it lists all problems of the cluster, or of the namespace given with -n, grouped by cause.
+
+    For a deleted object, it shows who deleted it. With a VERB, it explains why the action is allowed or denied. With
+    -f, it explains why the cluster rejects a manifest. With a URL, it follows a GET request through an Ingress or
+    Gateway.
+
+    \b
+    Examples:
+      steer why
+      steer why pod/web-1
+      steer why svc/web --from client
+      steer why https://shop.example/cart
+      steer why deploy/web --since 30m
+      steer why delete pods
+      steer why -f web.yaml
+    """
+
+    async def work(api: AsyncClient) -> list[AnswerWithLog]:
+        if files:
+            return [(found, []) for found in await _refusals(session, api, files, recursive=recursive)]
+        if len(what) == 1 and "://" in what[0]:
+            if any(options.values()):
+                raise click.UsageError("a URL is followed now, from the nodes: remove --at, --since and --from")
+            return [(await api.why_url(what[0], session.namespace, timeout=session.timeout), [])]
+        if not what:
+            if options["since"] or options["client"]:
+                raise click.UsageError("--since and --from need an object, such as service/web")
+            return [(await _problems(session, api, options["at"]), [])]
+        if what[0] in VERBS:
+            (target,) = await targets(session, api, what[1:])
+            name = target.names[0] if target.names else ""
+            place = namespace_for(target.info, session)
+            return [(await api.why(target.key, name, place, verb=what[0], timeout=session.timeout), [])]
+        target, name = await _find_target(session, api, what)
+        pod = options["client"].removeprefix("pod/").removeprefix("pods/")
+        found = await api.why(
+            target.key,
+            name,
+            namespace_for(target.info, session),
+            at=options["at"],
+            since=options["since"],
+            client=pod,
+            timeout=session.timeout,
+        )
+        has_log = found.log is not None and not options["at"]
+        return [(found, await last_lines(api, found.object.namespace, found.log) if has_log and found.log else [])]
+
+    answers = session.run(work)
+    if output == "json":
+        documents: Any = [found.to_dict() for found, _ in answers]
+        click.echo(json.dumps(documents if files else documents[0], indent=2))
+        return 0
+    for found, lines in answers:
+        _print(found, lines)
+    return 0
+
+
+async def _problems(session: Session, api: AsyncClient, at: str) -> Answer:
+    """The problems of the cluster. For a user who may not list all pods, those of the current namespace."""
+    if not session.explicit_namespace:
+        everywhere = await api.problems(at=at, timeout=session.timeout)
+        if "pods" not in everywhere.hidden:
+            return everywhere
+    return await api.problems(session.namespace, at=at, timeout=session.timeout)
+
+
+async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) -> tuple[Target, str]:
+    """The object to explain; of a name alone, the first that `get all` would show under it."""
+    if len(what) != 1 or "/" in what[0]:
+        return await single_target(session, api, what)
+    kinds = [info for info in await session.kinds(api) if "all" in info.categories and "get" in info.verbs]
+    for info in sorted(kinds, key=lambda info: info.kind not in ("Deployment", "StatefulSet", "DaemonSet")):
+        try:
+            await api.get(f"{info.api_version}/{info.kind}", what[0], session.namespace, timeout=session.timeout)
+        except ApiError as error:
+            if error.reason not in ("NotFound", "Forbidden"):
+                raise
+        else:
+            return Target(info, (what[0],)), what[0]
+    return await single_target(session, api, what)
+
+
+async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *, recursive: bool) -> list[Answer]:
+    """Explain whether the cluster would accept each manifest."""
+    manifests = read_manifests(files, recursive=recursive)
+    found = []
+    for manifest, (target, namespace) in zip(manifests, await targets_of(session, api, manifests), strict=True):
+        (tried,) = await api.apply(
+            [manifest.document], namespace=session.namespace, dry_run=True, timeout=session.timeout
+        )
+        refusal = tried.error.message if tried.error is not None else ""
+        verb = "" if refusal else "create"
+        found.append(
+            await api.why(target.key, manifest.name, namespace, verb=verb, refusal=refusal, timeout=session.timeout)
+        )
+    return found
+
+
+def _print(found: Answer, lines: Sequence[str]) -> None:
+    click.secho(printable(found.answer), fg=COLOURS.get(found.state), bold=True)
+    findings = list(found.findings)
+    if lines and found.log is not None:
+        which = f"{found.log.pod} -c {found.log.container}{' --previous' if found.log.previous else ''}"
+        which += f" -n {found.object.namespace}"
+        words = tuple(Finding(text=line) for line in lines)
+        findings.insert(0, Finding(text=f"last log lines (steer logs {which}):", findings=words))
+    for line in tree(findings, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
+        print_line(line)
+    if found.state == "unknown":
+        click.echo(f"checked: {', '.join(found.looked_at)}")
+    if found.hidden:
+        click.echo(f"omitted because you do not have permission to read them: {', '.join(found.hidden)}", err=True)
+
+
+async def last_lines(api: AsyncClient, namespace: str, log: LogReference) -> list[str]:
+    """The end of a container's output; nothing where it can't be read."""
+    request = LogsRequest(
+        namespace=namespace, pod=log.pod, container=log.container, previous=log.previous, tail_lines=LOG_LINES
+    )
+    data = b""
+    try:
+        async for chunk in api.logs(request):
+            data += chunk.data
+    except ApiError:
+        return []
+    return data.decode("utf-8", "replace").splitlines()[-LOG_LINES:]
+
+
+def tree(findings: Sequence[Finding], now: dt.datetime, width: int = WIDTH, indent: str = "") -> Iterator[str]:
+    """Findings as the lines of a tree, no wider than a terminal."""
+    for number, found in enumerate(findings):
+        last = number == len(findings) - 1
+        rest = indent + ("   " if last else "│  ")
+        wrapped = textwrap.wrap(
+            printable(found.text) + _when(found, now), max(width - len(rest), 40), break_on_hyphens=False
+        )
+        yield indent + ("└─ " if last else "├─ ") + (wrapped[0] if wrapped else "")
+        yield from (rest + ("│  " if found.findings else "") + line for line in wrapped[1:])
+        yield from tree(found.findings, now, width, rest)
+
+
+def _when(found: Finding, now: dt.datetime) -> str:
+    parts = [f"{human_duration((now - parse_time(found.time)).total_seconds())} ago"] if found.time else []
+    if found.revision:
+        parts.append(f"revision {found.revision}")
+    return f" ({', '.join(parts)})" if parts else ""

@@ -1,0 +1,91 @@
+"""`create`: objects from manifests, or by the generators of its subcommands."""
+
+from __future__ import annotations
+
+import click
+
+from steersman.client import AsyncClient
+from steersman_cli.commands.objects.apply import VALIDATIONS, validate_option
+from steersman_cli.commands.objects.edit import run_editor
+from steersman_cli.commands.objects.writes import WriteOptions, run_all, write_options
+from steersman_cli.formats.documents import yaml_text
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.manifests import (
+    check_namespace,
+    files_option,
+    parse_manifests,
+    read_manifests,
+    recursive_option,
+)
+from steersman_cli.framework.session import Session
+
+GENERATORS = {
+    "clusterrole": "objects.generators.access",
+    "clusterrolebinding": "objects.generators.access",
+    "configmap": "objects.generators.settings",
+    "cronjob": "objects.generators.workloads",
+    "deployment": "objects.generators.workloads",
+    "ingress": "objects.generators.services",
+    "job": "objects.generators.workloads",
+    "namespace": "objects.generators.policies",
+    "poddisruptionbudget": "objects.generators.policies",
+    "priorityclass": "objects.generators.policies",
+    "quota": "objects.generators.policies",
+    "role": "objects.generators.access",
+    "rolebinding": "objects.generators.access",
+    "secret": "objects.generators.settings",
+    "service": "objects.generators.services",
+    "serviceaccount": "objects.generators.access",
+    "token": "objects.generators.access",
+}
+ALIASES = {
+    "cj": "cronjob",
+    "cm": "configmap",
+    "deploy": "deployment",
+    "ing": "ingress",
+    "ns": "namespace",
+    "pc": "priorityclass",
+    "pdb": "poddisruptionbudget",
+    "resourcequota": "quota",
+    "sa": "serviceaccount",
+    "svc": "service",
+}
+
+
+@click.group(cls=LazyGroup, modules=GENERATORS, aliases=ALIASES, invoke_without_command=True)
+@files_option
+@recursive_option
+@write_options("steer-create", save_config=True)
+@validate_option
+@click.option("--edit", is_flag=True, help="Edit the manifests in $EDITOR before creating the objects.")
+@click.pass_context
+def create(
+    context: click.Context, files: tuple[str, ...], recursive: bool, how: WriteOptions, validate: str, edit: bool
+) -> int:
+    """Create objects from manifests, or with a subcommand.
+
+    \b
+    Examples:
+      steer create -f web.yaml
+      steer create deployment web --image nginx
+    """
+    if context.invoked_subcommand:
+        return 0
+    session: Session = context.obj
+    found = read_manifests(files, recursive=recursive)
+    if edit:
+        text = run_editor("---\n".join(yaml_text(manifest.document) for manifest in found))
+        found = list(parse_manifests("the edited file", text))
+
+    async def work(client: AsyncClient) -> int:
+        for manifest in found:
+            check_namespace(session, manifest.document)
+        return await run_all(
+            (
+                f'error when creating "{manifest.source}"',
+                how.create(session, client, manifest.document, validation=VALIDATIONS[validate]),
+            )
+            for manifest in found
+        )
+
+    return session.run(work)

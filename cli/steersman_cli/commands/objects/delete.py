@@ -1,0 +1,192 @@
+"""`delete`: delete objects by name, selector or manifest, and wait until they are gone."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman_cli.commands.objects.selection import Chosen, select_objects, selection_options
+from steersman_cli.commands.objects.writes import dry_run_option
+from steersman_cli.formats.documents import output_option, print_documents
+from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.errors import print_errors, with_context
+from steersman_cli.framework.manifests import read_manifests, targets_of
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session, Target, qualified
+
+FORCE_WARNING: Final = (
+    "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. "
+    "The resource may continue to run on the cluster indefinitely."
+)
+CASCADES: Final = ("background", "foreground", "orphan")
+
+
+def _cascade(_context: click.Context, _option: click.Parameter, value: str) -> str:
+    if value not in CASCADES:
+        raise click.ClickException(f'invalid cascade value ({value}). Must be "background", "foreground", or "orphan"')
+    return value
+
+
+cascade_option = click.option(
+    "--cascade",
+    callback=_cascade,
+    metavar="|".join(CASCADES),
+    default="background",
+    show_default=True,
+    help="How dependents are deleted: in the background, first (foreground), or not at all (orphan).",
+)
+grace_option = click.option(
+    "--grace-period",
+    type=int,
+    help="Seconds that each pod is given to terminate. 0 requires --force.  [default: the pod's own]",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Deletion:
+    """How objects are deleted, and how that is reported."""
+
+    cascade: str = "background"
+    grace: int | None = None
+    force: bool = False
+    wait: bool = True
+    timeout: float = 0.0
+    missing_is_fine: bool = False
+    dry_run: bool = False
+    output: str | None = None
+    quiet: bool = False
+
+    async def run(self, session: Session, client: AsyncClient, meant: Chosen, sources: tuple[str, ...] = ()) -> int:
+        """Delete what was chosen, each with the source that named it if any; report the failures last. Returns the
+        exit code.
+        """
+        failures = []
+        waiting = []
+        for i, (target, namespace) in enumerate(meant):
+            for name in target.names:
+                try:
+                    uid = await self._delete(session, client, target, name, namespace)
+                except ApiError as error:
+                    if error.reason != "NotFound" or not self.missing_is_fine:
+                        failures.append(
+                            with_context(f'error when deleting "{sources[i]}"', error) if sources else error
+                        )
+                    continue
+                if uid:
+                    waiting.append((target, name, namespace, uid))
+        print_errors(*failures)
+        if self.wait:
+            at = ""
+            try:
+                async with asyncio.timeout(self.timeout or None):
+                    for target, name, namespace, uid in waiting:
+                        at = f"{target.info.plural}/{name}"
+                        await _wait_until_deleted(client, target, name, namespace, uid)
+            except TimeoutError:
+                raise click.ClickException(f"timed out waiting for the condition on {at}") from None
+        return 1 if failures else 0
+
+    async def _delete(self, session: Session, client: AsyncClient, target: Target, name: str, namespace: str) -> str:
+        """Request the deletion and report it; return the object's uid if it is still terminating."""
+        result = await client.delete(
+            target.key,
+            name,
+            namespace,
+            grace=self.grace,
+            propagation=self.cascade.capitalize(),  # type: ignore[arg-type]  # the option has these words
+            dry_run=self.dry_run,
+            timeout=session.timeout,
+        )
+        if self.output:
+            document = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
+            print_documents([document], self.output, single=True)
+        elif not self.quiet:
+            how = ("force deleted" if self.force else "deleted") + (" (server dry run)" if self.dry_run else "")
+            print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {how}')
+        going = result.outcome == "DELETING" and result.object is not None and not self.dry_run
+        return result.object.uid if going and result.object is not None else ""
+
+
+async def _wait_until_deleted(client: AsyncClient, target: Target, name: str, namespace: str, uid: str) -> None:
+    """Wait until the object of this uid is not there any more."""
+    fields = f"metadata.name={name}"
+    listed = await client.list(target.key, namespace, fields=fields)
+    if not any(document["metadata"]["uid"] == uid for document in listed.items):
+        return
+    async for event in client.watch(target.key, namespace, fields=fields, revision=listed.revision):
+        if event.type == "DELETED" and event.object["metadata"]["uid"] == uid:
+            return
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="[TYPE NAME… | TYPE/NAME…]")
+@selection_options
+@grace_option
+@click.option(
+    "--force", is_flag=True, help="Remove pods from the API immediately, without waiting for their containers to stop."
+)
+@click.option("--now", is_flag=True, help="Shut down immediately. The same as --grace-period=1.")
+@cascade_option
+@click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the objects are gone.")
+@click.option(
+    "--timeout",
+    type=DURATION,
+    default=0.0,
+    help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
+)
+@click.option(
+    "--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist. Implied by --all and selectors."
+)
+@dry_run_option(client=False)
+@output_option()
+@click.pass_obj
+def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
+    """Delete objects by name, selector or manifest.
+
+    \b
+    Examples:
+      steer delete pod web-1
+      steer delete pods,services -l app=web
+      steer delete -f web.yaml
+    """
+    grace, force = options["grace_period"], options["force"]
+    if options["now"]:
+        if grace is not None:
+            raise click.ClickException("--now and --grace-period cannot be specified together")
+        grace = 1
+    if force and grace:
+        raise click.ClickException("--force and --grace-period greater than 0 cannot be specified together")
+    if force:
+        grace = 0
+        click.echo(FORCE_WARNING, err=True)
+    elif grace == 0:
+        grace = 1  # as kubectl has it: nothing ends at once without --force
+    deletion = Deletion(
+        options["cascade"],
+        grace,
+        force,
+        options["wait"],
+        options["timeout"],
+        any(options[name] for name in ("ignore_not_found", "everything", "selector", "field_selector")),
+        options["dry_run"] == "server",
+        options["output"],
+    )
+
+    async def work(client: AsyncClient) -> int:
+        if options["files"]:
+            found = read_manifests(options["files"], recursive=options["recursive"])
+            sources = tuple(manifest.source for manifest in found)
+            return await deletion.run(session, client, await targets_of(session, client, found), sources)
+        if not what:
+            raise click.ClickException("You must provide one or more resources by argument or filename")
+        meant = await select_objects(session, client, what, options)
+        if not meant:
+            click.echo("No resources found", err=True)
+        return await deletion.run(session, client, meant)
+
+    return session.run(work)

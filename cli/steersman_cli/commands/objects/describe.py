@@ -1,0 +1,58 @@
+"""`describe`: show an object with its related objects and events."""
+
+from __future__ import annotations
+
+import click
+
+from steersman.client import AsyncClient
+from steersman_cli.commands.objects.descriptions import description
+from steersman_cli.commands.objects.get import all_namespaces_option, selector_option
+from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.session import Session, namespace_for, targets
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
+@files_option
+@recursive_option
+@selector_option
+@all_namespaces_option
+@click.pass_obj
+def describe(
+    session: Session,
+    what: tuple[str, ...],
+    files: tuple[str, ...],
+    recursive: bool,
+    selector: str,
+    all_namespaces: bool,
+) -> None:
+    """Show the details of objects, including their events.
+
+    \b
+    Examples:
+      steer describe pod web-1
+      steer describe nodes
+      steer describe pods -l app=web
+    """
+
+    async def work(client: AsyncClient) -> None:
+        if files:
+            meant = await targets_of(session, client, read_manifests(files, recursive=recursive))
+        else:
+            found = await targets(session, client, what)
+            meant = [(target, namespace_for(target.info, session, everywhere=all_namespaces)) for target in found]
+        printed = 0
+        for target, namespace in meant:
+            if target.names:
+                documents = [await client.get(target.key, name, namespace) for name in target.names]
+            else:
+                documents = list((await client.list(target.key, namespace, labels=selector)).items)
+            for document in documents:
+                if printed:
+                    click.echo("\n")
+                click.echo(await description(client, document), nl=False)
+                printed += 1
+        if not printed:
+            click.echo(f"No resources found in {session.namespace} namespace.", err=True)
+
+    session.run(work)

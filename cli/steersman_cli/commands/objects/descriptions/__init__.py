@@ -1,0 +1,210 @@
+"""The output of `steer describe`: an object with its related objects and events.
+
+The layout follows `kubectl describe`. Common kinds have their own layout. All others are shown field by field.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any, Final
+
+from steersman import selectors
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock
+from steersman.errors import ApiError
+from steersman.manifests import Document
+from steersman_cli.commands.objects.descriptions.autoscalers import describe_autoscaler
+from steersman_cli.commands.objects.descriptions.claims import describe_claim
+from steersman_cli.commands.objects.descriptions.nodes import describe_node
+from steersman_cli.commands.objects.descriptions.page import Page, age_of, header, label_lines, pairs
+from steersman_cli.commands.objects.descriptions.pods import describe_pod
+from steersman_cli.commands.objects.descriptions.workloads import (
+    describe_daemon_set,
+    describe_deployment,
+    describe_replica_set,
+    describe_stateful_set,
+)
+from steersman_cli.formats import fullness
+from steersman_cli.framework.output import aligned
+
+WORKLOADS: Final = {  # that keep pods themselves
+    "DaemonSet": describe_daemon_set,
+    "ReplicaSet": describe_replica_set,
+    "ReplicationController": describe_replica_set,
+    "StatefulSet": describe_stateful_set,
+}
+
+
+def _service(page: Page, document: Document, slices: list[Document]) -> None:
+    spec = document["spec"]
+    header(page, document)
+    label_lines(page, document)
+    page.put("Selector", ",".join(pairs(spec.get("selector"))))
+    page.put("Type", spec.get("type", "ClusterIP"))
+    page.put("IP Family Policy", spec.get("ipFamilyPolicy", "<none>"))
+    page.put("IP Families", ",".join(spec.get("ipFamilies", [])) or "<none>")
+    page.put("IP", spec.get("clusterIP", ""))
+    page.put("IPs", ",".join(spec.get("clusterIPs", [])) or "<none>")
+    if spec.get("externalName"):
+        page.put("External Name", spec["externalName"])
+    for port in spec.get("ports", ()):
+        protocol = port.get("protocol", "TCP")
+        page.put("Port", f"{port.get('name', '<unset>')}  {port['port']}/{protocol}")
+        page.put("TargetPort", f"{port.get('targetPort', port['port'])}/{protocol}")
+        if port.get("nodePort"):
+            page.put("NodePort", f"{port.get('name', '<unset>')}  {port['nodePort']}/{protocol}")
+        addresses = [
+            f"{address}:{slice_port.get('port', '')}"
+            for entry in slices
+            for slice_port in entry.get("ports") or ()
+            if slice_port.get("name", "") == port.get("name", "")
+            for endpoint in entry.get("endpoints") or ()
+            if endpoint.get("conditions", {}).get("ready") is not False
+            for address in endpoint["addresses"]
+        ]
+        more = f" + {len(addresses) - 3} more..." if len(addresses) > 3 else ""
+        page.put("Endpoints", ",".join(addresses[:3]) + more)
+    page.put("Session Affinity", spec.get("sessionAffinity", "None"))
+    page.put("Internal Traffic Policy", spec.get("internalTrafficPolicy", "Cluster"))
+
+
+def _config_map(page: Page, document: Document) -> None:
+    header(page, document)
+    label_lines(page, document)
+    page.text("")
+    page.text("Data\n====")
+    for key, value in sorted((document.get("data") or {}).items()):
+        page.text(f"{key}:\n----\n{value}\n")
+    page.text("BinaryData\n====")
+    for key, value in sorted((document.get("binaryData") or {}).items()):
+        page.text(f"{key}: {len(value) * 3 // 4} bytes")
+    page.text("")
+
+
+def _secret(page: Page, document: Document) -> None:
+    header(page, document)
+    label_lines(page, document)
+    page.text("")
+    page.put("Type", document.get("type", "Opaque"))
+    page.text("\nData\n====")
+    for key, value in sorted((document.get("data") or {}).items()):
+        page.put(key, f"{len(value) * 3 // 4 - value[-2:].count('=')} bytes")
+
+
+def _generic_object(page: Page, document: Document) -> None:
+    header(page, document)
+    label_lines(page, document)
+    page.put("API Version", document["apiVersion"])
+    page.put("Kind", document["kind"])
+    hidden = {"apiVersion", "kind", "metadata"}
+    _tree(page, {key: value for key, value in document.items() if key not in hidden}, 0)
+
+
+def _tree(page: Page, value: Any, level: int) -> None:
+    for key, inner in value.items():
+        title = key[0].upper() + key[1:]
+        if isinstance(inner, dict) and inner:
+            page.text(f"{title}:", level=level)
+            _tree(page, inner, level + 1)
+        elif isinstance(inner, list) and any(isinstance(item, dict) for item in inner):
+            page.text(f"{title}:", level=level)
+            for item in inner:
+                _tree(page, item, level + 1)
+        elif isinstance(inner, list):
+            page.put(title, [str(item) for item in inner] or ["<none>"], level=level)
+        else:
+            page.put(title, "<none>" if inner in ("", None, {}) else str(inner).split("\n"), level=level)
+
+
+def _event_order(event: Document) -> tuple[str, int]:
+    """The order of events: times have whole seconds; within a second, the order of writing decides."""
+    written = event["metadata"].get("resourceVersion") or "0"
+    return event.get("lastTimestamp") or event.get("eventTime") or "", int(written) if written.isdigit() else 0
+
+
+async def _events(client: AsyncClient, page: Page, document: Document, now: dt.datetime) -> None:
+    meta = document["metadata"]
+    fields = f"involvedObject.kind={document['kind']},involvedObject.name={meta['name']}"
+    try:
+        found = list((await client.list("v1/Event", meta.get("namespace", ""), fields=fields)).items)
+    except ApiError as error:
+        page.put("Events", f"<cannot be read: {error}>")
+        return
+    # Events of nodes have their name for a uid, as the kubelet writes them.
+    own = (None, "", meta.get("uid"), meta["name"])
+    mine = [event for event in found if event["involvedObject"].get("uid") in own]
+    if not mine:
+        page.put("Events", "<none>")
+        return
+    page.text("Events:")
+    rows = [["Type", "Reason", "Age", "From", "Message"], ["----", "------", "----", "----", "-------"]]
+    for event in sorted(mine, key=_event_order):
+        age = age_of(event.get("lastTimestamp") or event.get("eventTime"), now)
+        if (event.get("count") or 1) > 1:
+            age = f"{age} (x{event['count']} over {age_of(event.get('firstTimestamp'), now)})"
+        source = event.get("source", {}).get("component") or event.get("reportingComponent", "")
+        rows.append([event.get("type", ""), event.get("reason", ""), age, source, event.get("message", "").strip()])
+    for line in aligned(rows, 2):
+        page.text(line, level=1)
+
+
+async def description(client: AsyncClient, document: Document) -> str:
+    """The description of one object. Raises ApiError when what belongs to it cannot be read."""
+    now = SystemClock().now()
+    page = Page()
+    meta = document["metadata"]
+    namespace = meta.get("namespace", "")
+    match document["kind"]:
+        case "Pod":
+            describe_pod(page, document, now)
+        case "Node":
+            pods = await client.list("v1/Pod", "", fields=f"spec.nodeName={meta['name']}")
+            describe_node(page, document, list(pods.items), now)
+        case "Deployment":
+            owned = await client.list("apps/v1/ReplicaSet", namespace, labels=_selector_query(document))
+            describe_deployment(page, document, [rs for rs in owned.items if _owned(rs, meta["uid"])])
+        case kind if kind in WORKLOADS:
+            pods = await client.list("v1/Pod", namespace, labels=_selector_query(document))
+            WORKLOADS[kind](page, document, [pod for pod in pods.items if _owned(pod, meta["uid"])])
+        case "Service":
+            slices = await client.list(
+                "discovery.k8s.io/v1/EndpointSlice", namespace, labels=f"kubernetes.io/service-name={meta['name']}"
+            )
+            _service(page, document, list(slices.items))
+        case "HorizontalPodAutoscaler" if "metrics" in document["spec"]:
+            describe_autoscaler(page, document)
+        case "PersistentVolumeClaim":
+            pods = await client.list("v1/Pod", namespace)
+            users = [pod["metadata"]["name"] for pod in pods.items if meta["name"] in _claims(pod)]
+            usage = await fullness.claim_usage(client, namespace)
+            describe_claim(page, document, usage.get((namespace, meta["name"])), users)
+        case "ConfigMap":
+            _config_map(page, document)
+        case "Secret":
+            _secret(page, document)
+            return page.render()
+        case _:
+            _generic_object(page, document)
+    await _events(client, page, document, now)
+    return page.render()
+
+
+def _owned(document: Document, uid: str) -> bool:
+    return any(owner.get("uid") == uid for owner in document["metadata"].get("ownerReferences", ()))
+
+
+def _claims(pod: Document) -> set[str]:
+    """The claims that a pod names."""
+    from steersman.types.core import Pod  # noqa: PLC0415
+    from steersman_common.references import claim_names  # noqa: PLC0415 - only claims need it
+
+    return claim_names(Pod.from_dict(pod))
+
+
+def _selector_query(document: Document) -> str:
+    from steersman.types.meta import LabelSelector  # noqa: PLC0415 - only workloads need it
+
+    selector = document["spec"].get("selector") or {}
+    if document["kind"] == "ReplicationController":
+        return str(selectors.from_labels(selector))
+    return str(selectors.from_label_selector(LabelSelector.from_dict(selector)))

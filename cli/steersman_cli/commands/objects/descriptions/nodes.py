@@ -1,0 +1,79 @@
+"""Describes nodes, with the resource requests of their pods."""
+
+from __future__ import annotations
+
+import datetime as dt
+
+from steersman import quantity
+from steersman.manifests import Document
+from steersman_cli.commands.objects.descriptions.page import Page, age_of, condition_lines, label_lines, long_time
+from steersman_cli.framework.output import aligned
+
+
+def describe_node(page: Page, document: Document, pods: list[Document], now: dt.datetime) -> None:
+    spec, status = document["spec"], document.get("status", {})
+    roles = [
+        k.removeprefix("node-role.kubernetes.io/")
+        for k in document["metadata"].get("labels", {})
+        if k.startswith("node-role.kubernetes.io/")
+    ]
+    page.put("Name", document["metadata"]["name"])
+    page.put("Roles", ",".join(sorted(roles)) or "<none>")
+    label_lines(page, document)
+    page.put("CreationTimestamp", long_time(document["metadata"].get("creationTimestamp")))
+    page.put(
+        "Taints",
+        [f"{t['key']}{'=' + t['value'] if t.get('value') else ''}:{t['effect']}" for t in spec.get("taints", ())]
+        or ["<none>"],
+    )
+    page.put("Unschedulable", str(bool(spec.get("unschedulable"))).lower())
+    condition_lines(page, document, ("type", "status", "lastHeartbeatTime", "lastTransitionTime", "reason", "message"))
+    page.text("Addresses:")
+    for address in status.get("addresses", ()):
+        page.put(address["type"], address["address"], level=1)
+    for title in ("capacity", "allocatable"):
+        page.text(f"{title.capitalize()}:")
+        for resource, amount in sorted(status.get(title, {}).items()):
+            page.put(resource, amount, level=1)
+    page.text("System Info:")
+    for name, value in status.get("nodeInfo", {}).items():
+        if value and isinstance(value, str):
+            page.put(name[0].upper() + name[1:], value, level=1)
+    page.put("PodCIDR", spec.get("podCIDR", ""))
+    running = [pod for pod in pods if pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")]
+    page.text(f"Non-terminated Pods:  ({len(running)} in total)")
+    rows = [["Namespace", "Name", "CPU Requests", "CPU Limits", "Memory Requests", "Memory Limits", "Age"]]
+    rows.append(["-" * len(title) for title in rows[0]])
+    totals = {("cpu", "requests"): 0, ("cpu", "limits"): 0, ("memory", "requests"): 0, ("memory", "limits"): 0}
+    for pod in running:
+        cells = []
+        for slot in totals:
+            amount = _sum_of(pod, *slot)
+            totals[slot] += amount
+            cells.append(quantity.render(slot[0], amount))
+        rows.append(
+            [
+                pod["metadata"]["namespace"],
+                pod["metadata"]["name"],
+                *cells,
+                age_of(pod["metadata"].get("creationTimestamp"), now),
+            ]
+        )
+    for line in aligned(rows, 2):
+        page.text(line, level=1)
+    page.text("Allocated resources:")
+    table = [["Resource", "Requests", "Limits"], ["--------", "--------", "------"]]
+    for resource in ("cpu", "memory"):
+        has = quantity.amount(resource, status.get("allocatable", {}).get(resource, "0"))
+        cells = [
+            f"{quantity.render(resource, totals[resource, what])} ({totals[resource, what] * 100 // has if has else 0}%)"
+            for what in ("requests", "limits")
+        ]
+        table.append([resource, *cells])
+    for line in aligned(table, 2):
+        page.text(line, level=1)
+
+
+def _sum_of(pod: Document, resource: str, what: str) -> int:
+    amounts = (c.get("resources", {}).get(what, {}).get(resource) for c in pod["spec"].get("containers", ()))
+    return sum(quantity.amount(resource, amount) for amount in amounts if amount is not None)

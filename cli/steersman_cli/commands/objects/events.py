@@ -1,0 +1,39 @@
+"""`events`: list the events that controllers and agents record."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from steersman_cli.commands.objects.get import all_namespaces_option, get
+from steersman_cli.formats.documents import output_option
+from steersman_cli.framework.session import Session, targets
+
+
+@click.command()
+@all_namespaces_option
+@click.option("--for", "subject", default="", metavar="TYPE/NAME", help="Show only the events of this object.")
+@click.option("--types", default="", help="Show only events of this type: Normal or Warning.")
+@click.option("-w", "--watch", is_flag=True, help="After listing the events, watch for more.")
+@output_option("wide")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@click.pass_context
+def events(context: click.Context, /, subject: str, types: str, watch: bool, **options: Any) -> int:
+    """List events, oldest first.
+
+    \b
+    Examples:
+      steer events --for pod/web-1
+      steer events --types Warning --all-namespaces --watch
+    """
+    session: Session = context.obj
+    selectors = [f"type={types}"] if types else []
+    if subject:
+        (target,) = session.run(lambda client: targets(session, client, [subject]))
+        selectors += [f"involvedObject.kind={target.info.kind}", f"involvedObject.name={target.names[0]}"]
+    sort_by = "" if watch else ".lastTimestamp"
+    found: int = context.invoke(
+        get, what=("events",), field_selector=",".join(selectors), watch=watch, sort_by=sort_by, **options
+    )
+    return found

@@ -1,0 +1,333 @@
+"""`get`: objects as a table, or in a machine-readable format."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, TypeVar
+
+import click
+import msgspec
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.formats.documents import managed_fields_option, output_option, print_documents
+from steersman_cli.framework.errors import print_errors
+from steersman_cli.framework.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman_cli.framework.output import print_rows, rows_of
+from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
+
+T = TypeVar("T")
+Document = dict[str, Any]
+Chosen = list[tuple[Target, str]]  # with the namespace, "" for all
+
+selector_option = click.option(
+    "-l", "--selector", default="", help="Label selector to filter on, such as app=web or 'tier in (a,b)'."
+)
+fields_option = click.option(
+    "--field-selector", default="", help="Field selector to filter on, such as spec.nodeName=node-1."
+)
+all_namespaces_option = click.option("-A", "--all-namespaces", is_flag=True, help="Select objects in all namespaces.")
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
+@files_option
+@recursive_option
+@selector_option
+@fields_option
+@all_namespaces_option
+@output_option("wide")
+@managed_fields_option
+@click.option("-w", "--watch", is_flag=True, help="After listing the objects, watch for changes.")
+@click.option("--watch-only", is_flag=True, help="Watch for changes without listing the objects first.")
+@click.option(
+    "--output-watch-events", is_flag=True, help="With --watch, show the event type: ADDED, MODIFIED or DELETED."
+)
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@click.option("--show-labels", is_flag=True, help="Show all labels as the last column.")
+@click.option("-L", "--label-columns", multiple=True, metavar="KEY,…", help="Show these labels as columns.")
+@click.option("--show-kind", is_flag=True, help="Prefix each name with its resource type.")
+@click.option(
+    "--sort-by", default="", metavar="PATH", help="Sort by a JSONPath expression, such as .metadata.creationTimestamp."
+)
+@click.option(
+    "--subresource", type=click.Choice(["status", "scale"]), help="Show this subresource instead of the object."
+)
+@click.option("--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist.")
+@click.option("--chunk-size", hidden=True, help="Accepted for compatibility with kubectl. It has no effect.")
+@click.option(
+    "--at",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Show the state at an earlier point: a revision, a duration ago or a time.",
+)
+@click.pass_obj
+def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, **options: Any) -> int:
+    """Display one or many objects.
+
+    \b
+    Examples:
+      steer get pods -o wide
+      steer get deploy/web -o yaml
+      steer get pods -l app=web --watch
+      # Show the pods as they were ten minutes ago
+      steer get pods --at 10m
+    """
+
+    async def work(client: AsyncClient) -> int:
+        if files:
+            return await print_objects(
+                session, client, await targets_of(session, client, read_manifests(files, recursive=recursive)), options
+            )
+        return await print_objects(session, client, await _selected_targets(session, client, what, options), options)
+
+    return session.run(work)
+
+
+async def _selected_targets(
+    session: Session, client: AsyncClient, what: Sequence[str], options: dict[str, Any]
+) -> Chosen:
+    found = await targets(session, client, what)
+    everywhere = options["all_namespaces"]
+    if any(target.names for target in found):
+        if everywhere:
+            raise click.ClickException("a resource cannot be retrieved by name across all namespaces")
+        if options["selector"] or options["field_selector"]:
+            raise click.ClickException("name cannot be provided when a selector is specified")
+    return [(target, namespace_for(target.info, session, everywhere=everywhere)) for target in found]
+
+
+async def print_objects(session: Session, client: AsyncClient, chosen: Chosen, options: dict[str, Any]) -> int:
+    """Show what was chosen, by the options of `get`; return the exit code."""
+    watch = options["watch"] or options["watch_only"]
+    if options["output_watch_events"] and not watch:
+        raise click.UsageError("--output-watch-events option can only be used with --watch or --watch-only")
+    if options["at"]:
+        if watch:
+            raise click.UsageError("--at cannot be combined with --watch")
+        # Resolved once, so that all kinds and pages show one state.
+        options["at"] = (await client.moment(options["at"], timeout=session.timeout)).at
+    if watch:
+        if len(chosen) != 1 or len(chosen[0][0].names) > 1:
+            raise click.ClickException("you may only specify a single resource type")
+        return await _follow(session, client, *chosen[0], options)
+    view = _View(session, client, options)
+    if options["output"] in (None, "wide"):
+        await view.tables(chosen)
+    else:
+        await view.documents(chosen)
+    print_errors(*view.errors)
+    return 1 if view.errors else 0
+
+
+class _View:
+    """One answer to `get`: what can be shown is shown, errors are reported after it."""
+
+    def __init__(self, session: Session, client: AsyncClient, options: dict[str, Any]) -> None:
+        self.errors: list[ApiError] = []
+        self._session = session
+        self._client = client
+        self._options = options
+
+    async def tables(self, chosen: Chosen) -> None:
+        """A table for each kind, names with their kinds where there are several."""
+        kinds = len({target.key for target, _ in chosen})
+        blank = False
+        groups: list[tuple[Target, Document]] = []
+        for target, namespace in chosen:
+            for table in await self._tables(target, namespace):
+                if groups and groups[-1][0].key == target.key:
+                    groups[-1][1]["rows"] += table["rows"]
+                else:
+                    groups.append((target, table))
+        for target, table in groups:
+            if not table.get("rows"):
+                continue
+            if kinds > 1 or self._options["show_kind"]:
+                for row in table["rows"]:
+                    row["cells"][0] = label_of(target.info.api_version, target.info.kind, row["cells"][0])
+            if blank:
+                click.echo()
+            everywhere = self._options["all_namespaces"] and target.info.namespaced
+            print_table(table, self._options, namespaces=everywhere, headers=not self._options["no_headers"])
+            blank = True
+        if not blank and not self.errors and not self._options["ignore_not_found"]:
+            everywhere = self._options["all_namespaces"] or not any(target.info.namespaced for target, _ in chosen)
+            where = "" if everywhere else f" in {self._session.namespace} namespace."
+            click.echo(f"No resources found{where}", err=True)
+
+    async def documents(self, chosen: Chosen) -> None:
+        """Print all of them in the requested format."""
+        options = self._options
+        found: list[Document] = []
+        for target, namespace in chosen:
+            found += await self._documents(target, namespace)
+        if options["sort_by"]:
+            from steersman_cli.formats.columns import sorted_by  # noqa: PLC0415 - seldom needed
+
+            found = sorted_by(found, options["sort_by"])
+        single = len(chosen) == 1 and len(chosen[0][0].names) == 1
+        if found or not single:
+            headers = not options["no_headers"]
+            print_documents(
+                found, options["output"], single=single, managed=options["show_managed_fields"], headers=headers
+            )
+
+    async def _tried(self, read: Awaitable[T]) -> list[T]:
+        """What was read, or nothing and one more error."""
+        try:
+            return [await read]
+        except ApiError as error:
+            if error.reason == "ServiceUnavailable":
+                raise  # the next would wait as long
+            if error.reason != "NotFound" or not self._options["ignore_not_found"]:
+                self.errors.append(error)
+            return []
+
+    async def _tables(self, target: Target, namespace: str) -> list[Document]:
+        if target.names:
+            rows = [table for name in target.names for table in await self._tried(self._row(target, namespace, name))]
+            await self._measure(target, namespace, rows)
+            return rows
+        request = _list_request(target, namespace, self._options)
+        tables = await self._tried(self._client.table(request, timeout=self._session.timeout))
+        await self._measure(target, namespace, tables)
+        if tables and self._options["sort_by"]:
+            from steersman_cli.formats.columns import sorted_by  # noqa: PLC0415 - seldom needed
+
+            found = await self._documents(target, namespace)
+            documents = sorted_by(found, self._options["sort_by"], somewhere=False)
+            order = {_identity(document): i for i, document in enumerate(documents)}
+            tables[0]["rows"].sort(key=lambda row: order.get(_identity(row["object"]), len(order)))
+        return tables
+
+    async def _measure(self, target: Target, namespace: str, tables: list[Document]) -> None:
+        """Add to claims how full they are."""
+        if target.key == "v1/PersistentVolumeClaim" and not self._options["at"]:
+            from steersman_cli.formats import fullness  # noqa: PLC0415 - seldom needed
+
+            for table in tables:
+                await fullness.add_column(self._client, namespace, table)
+
+    async def _row(self, target: Target, namespace: str, name: str) -> Document:
+        request = pb.GetRequest(
+            type=target.type,
+            namespace=namespace,
+            name=name,
+            subresource=self._options["subresource"] or "",
+            as_table=True,
+            at=self._options["at"],
+        )
+        answer = await self._client.transport.unary("Objects", "Get", request, timeout=self._session.timeout)
+        return msgspec.json.decode(answer.object.json)
+
+    async def _documents(self, target: Target, namespace: str) -> list[Document]:
+        at, timeout = self._options["at"], self._session.timeout
+        subresource = self._options["subresource"] or ""
+        if target.names:
+            get = self._client.get
+            return [
+                document
+                for name in target.names
+                for document in await self._tried(
+                    get(target.key, name, namespace, subresource=subresource, at=at, timeout=timeout)
+                )
+            ]
+        read = self._client.list(
+            target.key,
+            namespace,
+            labels=self._options["selector"],
+            fields=self._options["field_selector"],
+            at=at,
+            timeout=timeout,
+        )
+        return [document for listed in await self._tried(read) for document in listed.items]
+
+
+def _identity(document: Document) -> tuple[str, str]:
+    return document["metadata"].get("namespace", ""), document["metadata"]["name"]
+
+
+def _list_request(target: Target, namespace: str, options: dict[str, Any], name: str = "") -> pb.ListRequest:
+    return pb.ListRequest(
+        type=target.type,
+        namespace=namespace,
+        label_selector=options["selector"],
+        field_selector=",".join(filter(None, (options["field_selector"], f"metadata.name={name}" if name else ""))),
+        at=options["at"],
+    )
+
+
+def print_table(
+    table: Document, options: dict[str, Any], *, namespaces: bool, headers: bool, widths: list[int] | None = None
+) -> None:
+    """Print a Table with the columns of labels that the options ask for."""
+    keys = [key for several in options["label_columns"] for key in several.split(",")]
+    table["columnDefinitions"] += [{"name": key.rpartition("/")[2]} for key in keys]
+    if options["show_labels"]:
+        table["columnDefinitions"].append({"name": "Labels"})
+    for row in table["rows"] if keys or options["show_labels"] else ():
+        labels = row.get("object", {}).get("metadata", {}).get("labels") or {}
+        row["cells"] += [labels.get(key, "") for key in keys]
+        if options["show_labels"]:
+            row["cells"].append(",".join(f"{key}={value}" for key, value in sorted(labels.items())) or "<none>")
+    print_rows(rows_of(table, wide=options["output"] == "wide", headers=headers, namespaces=namespaces), widths)
+
+
+async def _follow(
+    session: Session, client: AsyncClient, target: Target, namespace: str, options: dict[str, Any]
+) -> int:
+    """Show the present state, then every change, until interrupted."""
+    listed = _list_request(target, namespace, options, *target.names)
+    revision = 0
+    if target.names or options["watch_only"]:
+        if target.names:
+            await client.get(target.key, target.names[0], namespace, timeout=session.timeout)  # raises if it is missing
+        if options["watch_only"]:
+            revision = (await client.list(target.key, namespace, fields=listed.field_selector)).revision
+    request = pb.WatchRequest(
+        type=listed.type,
+        namespace=listed.namespace,
+        label_selector=listed.label_selector,
+        field_selector=listed.field_selector,
+        as_table=options["output"] in (None, "wide"),
+        revision=revision,
+    )
+    show = _printer(options, namespaces=options["all_namespaces"] and target.info.namespaced)
+    while True:
+        try:
+            async for response in client.transport.stream("Objects", "Watch", request):
+                for event in response.events:
+                    if event.kind != pb.WatchEvent.BOOKMARK:
+                        show(pb.WatchEvent.Kind.Name(event.kind), msgspec.json.decode(event.object.json))
+                sys.stdout.flush()
+                if response.synced:
+                    request.revision = response.revision
+        except ApiError as error:
+            if error.reason != "ServiceUnavailable" or not request.revision:
+                raise
+            await asyncio.sleep(0.5)
+
+
+def _printer(options: dict[str, Any], *, namespaces: bool) -> Callable[[str, Document], None]:
+    """How an event of a watch is shown: what happened, and the object or its row."""
+    widths: list[int] = []
+
+    def show(what: str, document: Document) -> None:
+        if options["output"] not in (None, "wide"):
+            if options["output_watch_events"]:
+                document = {"type": what, "object": document}
+            print_documents([document], options["output"], single=True, managed=options["show_managed_fields"])
+            return
+        if options["output_watch_events"]:
+            document["columnDefinitions"].insert(0, {"name": "Event"})
+            for row in document["rows"]:
+                row["cells"].insert(0, what)
+        print_table(
+            document, options, namespaces=namespaces, headers=not widths and not options["no_headers"], widths=widths
+        )
+
+    return show

@@ -1,0 +1,152 @@
+"""`label` and `annotate`: update the labels and annotations of objects."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.manifests import Document
+from steersman_cli.commands.objects.selection import select_objects, selection_options
+from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
+from steersman_cli.framework.session import Session, Target
+
+_LABEL_VALUE: Final = re.compile(r"(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?")
+
+
+@dataclass(frozen=True, slots=True)
+class MetadataField:
+    """The differences between updating labels and updating annotations."""
+
+    field: str
+    noun: str
+    command: str
+    clash: Callable[[list[str]], str]  # how existing values are reported
+    done: Callable[[Mapping[str, str], Mapping[str, str]], str]  # by what was there before and after
+
+
+def _labeled(before: Mapping[str, str], after: Mapping[str, str]) -> str:
+    return "not labeled" if before == after else "unlabeled" if len(after) < len(before) else "labeled"
+
+
+LABELS: Final = MetadataField("labels", "label", "label", "\n".join, _labeled)
+ANNOTATIONS: Final = MetadataField(
+    "annotations",
+    "annotation",
+    "annotate",
+    lambda clashes: f"--overwrite is false but found the following declared annotation(s): {'; '.join(clashes)}",
+    lambda _before, _after: "annotated",
+)
+
+
+def split(words: tuple[str, ...], kind: MetadataField) -> tuple[tuple[str, ...], dict[str, str | None]]:
+    """The selected objects, and the changes: None removes.
+
+    Raises:
+        click.ClickException: no change is named, or a value is invalid.
+    """
+    first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
+    changes: dict[str, str | None] = {}
+    for word in words[first:]:
+        key, found, value = word.partition("=")
+        if not found and not word.endswith("-"):
+            raise click.ClickException(f"all resources must be specified before {kind.noun} changes: {word}")
+        key = key if found else word[:-1]
+        if key in changes and (changes[key] is None) == bool(found):
+            raise click.ClickException(f"can not both modify and remove {_a(kind.noun)} in the same command")
+        if found and kind is LABELS and (_LABEL_VALUE.fullmatch(value) is None or len(value) > 63):
+            raise click.ClickException(
+                f'invalid label value: "{word}": a valid label must be an empty string or consist of at most 63 '
+                f"alphanumeric characters, "
+                "'-', '_' or '.', and must start and end with an alphanumeric character"
+            )
+        changes[key] = value if found else None
+    return words[:first], changes
+
+
+def _a(noun: str) -> str:
+    return f"an {noun}" if noun[0] in "aeiou" else f"a {noun}"
+
+
+def _command(kind: MetadataField) -> Any:
+    @click.argument("words", nargs=-1, metavar="TYPE NAME… KEY=VALUE… [KEY-…]")
+    @click.option("--overwrite", is_flag=True, help="Allow existing values to be overwritten.")
+    @click.option("--list", "listing", is_flag=True, help=f"Print the resulting {kind.field}.")
+    @click.option("--resource-version", default="", help="Update the object only if it has this resource version.")
+    @selection_options
+    @write_options(f"steer-{kind.noun}", client=True)
+    @click.pass_obj
+    def command(
+        session: Session,
+        /,
+        words: tuple[str, ...],
+        overwrite: bool,
+        listing: bool,
+        resource_version: str,
+        how: WriteOptions,
+        **options: Any,
+    ) -> int:
+        what, changes = split(words, kind)
+        if not changes and not listing:
+            raise click.ClickException(f"at least one {kind.noun} update is required")
+
+        async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
+            (name,) = target.names
+            document = await client.get(target.key, name, namespace, timeout=session.timeout)
+            before: dict[str, str] = document["metadata"].get(kind.field) or {}
+            if changes:
+                document = await change(client, target, document, before)
+            if listing:
+                for key, value in (document["metadata"].get(kind.field) or {}).items():
+                    click.echo(f"{key}={value}")
+
+        async def change(client: AsyncClient, target: Target, document: Document, before: dict[str, str]) -> Document:
+            clashes = [
+                f"'{key}' already has a value ({before[key]})" + ", and --overwrite is false" * (kind is LABELS)
+                for key, value in changes.items()
+                if value is not None and key in before and before[key] != value
+            ]
+            if clashes and not overwrite:
+                raise click.ClickException(kind.clash(clashes))
+            for key, value in changes.items():
+                if value is None and key not in before and kind is LABELS:
+                    click.echo(f'label "{key}" not found.')
+            metadata: Document = {kind.field: changes}
+            if resource_version:
+                metadata["resourceVersion"] = resource_version
+            merged = {key: value for key, value in {**before, **changes}.items() if value is not None}
+            if how.dry_run == "client":
+                document = {**document, "metadata": {**document["metadata"], kind.field: merged}}
+            elif merged != before or resource_version:
+                place = document["metadata"].get("namespace", "")
+                request = client.patch_request(target.key, target.names[0], {"metadata": metadata}, place)
+                request.options.CopyFrom(how.options(client))
+                document = await send_write(session, client, "Patch", request)
+            if not listing:
+                how.print_result(document, kind.done(before, merged))
+            return document
+
+        async def work(client: AsyncClient) -> int:
+            meant = await select_objects(session, client, what, options)
+            return await run_all(("", handle_object(client, *single)) for single in meant)
+
+        return session.run(work)
+
+    command.__doc__ = f"""Update the {kind.field} on objects.
+
+    \b
+    Examples:
+      steer {kind.command} pod web-1 tier=front
+      steer {kind.command} pods -l app=web tier=back --overwrite
+      # Remove the {kind.noun} "tier"
+      steer {kind.command} pod web-1 tier-
+    """
+    return command
+
+
+label = click.command("label")(_command(LABELS))
+annotate = click.command("annotate")(_command(ANNOTATIONS))

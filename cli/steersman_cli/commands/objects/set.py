@@ -1,0 +1,423 @@
+"""`set`: change one setting of stored objects, mostly of a workload's containers.
+
+A command changes a copy of the object, and the create_merge_patch is sent as a patch of the state that was read: when somebody
+else wrote meanwhile, the object is read and changed again.
+"""
+
+from __future__ import annotations
+
+import copy
+import re
+import sys
+from collections.abc import Awaitable, Callable, Iterable
+from fnmatch import fnmatchcase
+from typing import Any, Final
+
+import click
+
+from steersman import quantity
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.manifests import Document
+from steersman_cli.commands.objects.generators.access import subjects, subjects_options
+from steersman_cli.commands.objects.selection import select_objects, selection_options
+from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.options import list_option, parse_pairs
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session, Target
+from steersman_common.mergepatch import create_merge_patch
+
+Change = Callable[[AsyncClient, Document], Awaitable[None]]
+
+_NO_VARIABLE: Final = re.compile(r"[^A-Za-z0-9_]")
+
+
+def pod_spec(document: Document) -> Document:
+    """Where an object says what its pods are. Raises click.ClickException: nowhere."""
+    spec: Document = document.get("spec") or {}
+    if document["kind"] == "Pod":
+        return spec
+    if document["kind"] == "CronJob":
+        spec = spec["jobTemplate"]["spec"]
+    if "template" not in spec or "spec" not in spec["template"]:
+        raise click.ClickException(
+            f"{document['kind'].lower()}s/{document['metadata']['name']} the object is not a pod or does not have a pod template"
+        )
+    found: Document = spec["template"]["spec"]
+    return found
+
+
+def containers(document: Document, wanted: str = "*") -> list[Document]:
+    """The containers whose names a pattern matches; those that only prepare the pod come last."""
+    spec = pod_spec(document)
+    found = [*spec["containers"], *spec.get("initContainers", ())]
+    return [container for container in found if fnmatchcase(container["name"], wanted)]
+
+
+def _split(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """The selected objects, and the changes: KEY=VALUE, KEY- or, for standard input, -."""
+    first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
+    return words[:first], words[first:]
+
+
+def _run(
+    session: Session,
+    what: tuple[str, ...],
+    options: dict[str, Any],
+    how: WriteOptions | None,
+    change: Change,
+    done: str,
+) -> int:
+    """Change every selected object; one that would not change is left alone. Without `how` they are only read."""
+
+    async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
+        while True:
+            (name,) = target.names
+            before = await client.get(target.key, name, namespace, timeout=session.timeout)
+            after = copy.deepcopy(before)
+            await change(client, after)
+            patch = create_merge_patch(before, after)
+            if how is None or not patch:
+                return
+            if how.dry_run == "client":
+                how.print_result(after, done)
+                return
+            patch.setdefault("metadata", {})["resourceVersion"] = before["metadata"]["resourceVersion"]
+            request = client.patch_request(target.key, name, patch, namespace)
+            request.options.CopyFrom(how.options(client))
+            try:
+                how.print_result(await send_write(session, client, "Patch", request), done)
+            except ApiError as error:
+                if error.reason != "Conflict":
+                    raise click.ClickException(
+                        f"failed to patch {done.removesuffix(' updated')}: {error.message}"
+                    ) from error
+            else:
+                return
+
+    async def work(client: AsyncClient) -> int:
+        meant = await select_objects(session, client, what, options)
+        return await run_all(("", handle_object(client, *single)) for single in meant)
+
+    return session.run(work)
+
+
+@click.group(name="set", cls=LazyGroup, modules={"quota": "objects.quota"})
+def set_() -> None:
+    """Set specific fields of objects, such as images or environment variables.
+
+    \b
+    Examples:
+      steer set image deploy/web web=web:v2
+      steer set env deploy/web LOG=debug
+    """
+
+
+@set_.command()
+@click.argument("words", nargs=-1, required=True, metavar="TYPE NAME CONTAINER=IMAGE…")
+@selection_options
+@write_options("steer-set")
+@click.pass_obj
+def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
+    """Update the images of a pod template.
+
+    The container name * selects all containers.
+
+    \b
+    Examples:
+      steer set image deploy/web web=web:v2
+    """
+    what, changes = _split(words)
+    if not changes:
+        raise click.ClickException("at least one image update is required")
+
+    async def change(_client: AsyncClient, document: Document) -> None:
+        for name, wanted in (word.split("=", 1) for word in changes):
+            found = containers(document, name if name == "*" else re.sub(r"([*?[])", r"[\1]", name))
+            if not found:
+                raise click.ClickException(f'unable to find container named "{name}"')
+            for container in found:
+                container["image"] = wanted
+
+    return _run(session, what, options, how, change, "image updated")
+
+
+@set_.command()
+@click.argument("words", nargs=-1, metavar="TYPE NAME")
+@selection_options
+@click.option(
+    "-c",
+    "--containers",
+    "pattern",
+    default="*",
+    show_default=True,
+    help="Names of the containers to change. Wildcards are allowed.",
+)
+@click.option(
+    "--limits", default="", metavar="RESOURCE=QUANTITY,…", help="Resource limits, such as cpu=200m,memory=512Mi."
+)
+@click.option(
+    "--requests", default="", metavar="RESOURCE=QUANTITY,…", help="Resource requests, such as cpu=100m,memory=256Mi."
+)
+@write_options("steer-set")
+@click.pass_obj
+def resources(
+    session: Session,
+    /,
+    words: tuple[str, ...],
+    how: WriteOptions,
+    pattern: str,
+    limits: str,
+    requests: str,
+    **options: Any,
+) -> int:
+    """Update the resource requests and limits of a pod template.
+
+    \b
+    Examples:
+      steer set resources deploy/web --limits cpu=200m,memory=512Mi
+    """
+    if not limits and not requests:
+        raise click.ClickException(
+            "you must specify an update to requests or limits (in the form of --requests/--limits)"
+        )
+    try:
+        amounts = {
+            field: {resource: quantity.canonical(amount) for resource, amount in parse_pairs(text).items()}
+            for field, text in (("limits", limits), ("requests", requests))
+        }
+    except ValueError as error:
+        raise click.ClickException(str(error)) from error
+
+    async def change(_client: AsyncClient, document: Document) -> None:
+        found = containers(document, pattern)
+        if not found:
+            raise click.ClickException(f"unable to find container named {pattern}")
+        for container in found:
+            for field, values in amounts.items():
+                if values:
+                    container.setdefault("resources", {}).setdefault(field, {}).update(values)
+
+    return _run(session, words, options, how, change, "resource requirements updated")
+
+
+@set_.command()
+@click.argument("words", nargs=-1, required=True, metavar="TYPE NAME SERVICEACCOUNT")
+@selection_options
+@write_options("steer-set")
+@click.pass_obj
+def serviceaccount(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
+    """Update the service account of a pod template.
+
+    \b
+    Examples:
+      steer set serviceaccount deploy/web robot
+    """
+    *what, account = words
+    if not what and not options["files"]:
+        raise click.UsageError("serviceaccount is required: use TYPE NAME SERVICEACCOUNT")
+
+    async def change(_client: AsyncClient, document: Document) -> None:
+        pod_spec(document).update(serviceAccountName=account, serviceAccount=account)
+
+    return _run(session, tuple(what), options, how, change, "serviceaccount updated")
+
+
+@set_.command()
+@click.argument("words", nargs=-1, required=True, metavar="service NAME KEY=VALUE,…")
+@selection_options
+@write_options("steer-set")
+@click.pass_obj
+def selector(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
+    """Set the selector of a Service.
+
+    \b
+    Examples:
+      steer set selector service web app=web,tier=front
+    """
+    what, changes = _split(words)
+    if len(changes) != 1:
+        raise click.UsageError("exactly one selector is required, such as app=web,tier=front")
+    labels = parse_pairs(changes[0])
+
+    async def change(_client: AsyncClient, document: Document) -> None:
+        if document["kind"] != "Service":
+            raise click.ClickException("setting a selector is only supported for Services")
+        document["spec"]["selector"] = labels
+
+    return _run(session, what, options, how, change, "selector updated")
+
+
+@set_.command()
+@click.argument("words", nargs=-1, metavar="TYPE NAME")
+@selection_options
+@subjects_options
+@write_options("steer-set")
+@click.pass_obj
+def subject(
+    session: Session,
+    /,
+    words: tuple[str, ...],
+    how: WriteOptions,
+    users: tuple[str, ...],
+    groups: tuple[str, ...],
+    accounts: tuple[str, ...],
+    **options: Any,
+) -> int:
+    """Add users, groups or service accounts to a RoleBinding or ClusterRoleBinding.
+
+    \b
+    Examples:
+      steer set subject rolebinding readers --user ann
+    """
+    added = subjects(users, groups, accounts)
+    if not added:
+        raise click.ClickException("you must specify at least one value of user, group or serviceaccount")
+
+    async def change(_client: AsyncClient, document: Document) -> None:
+        if document["kind"] not in ("RoleBinding", "ClusterRoleBinding"):
+            raise click.ClickException("setting subjects is only supported for RoleBinding/ClusterRoleBinding")
+        present = document.setdefault("subjects", [])
+        present += [one for one in added if one not in present]
+
+    return _run(session, words, options, how, change, "subjects updated")
+
+
+@set_.command()
+@click.argument("words", nargs=-1, metavar="TYPE NAME KEY=VALUE… [KEY-…] [-]")
+@selection_options
+@click.option(
+    "-c",
+    "--containers",
+    "pattern",
+    default="*",
+    show_default=True,
+    help="Names of the containers to change. Wildcards are allowed.",
+)
+@click.option(
+    "-e", "--env", "more", multiple=True, metavar="KEY=VALUE", help="Environment variable to set. Can be repeated."
+)
+@click.option(
+    "--from",
+    "source",
+    default="",
+    metavar="configmap/NAME|secret/NAME",
+    help="Set a variable from each key of this ConfigMap or Secret.",
+)
+@list_option("--keys", text="With --from, import only these keys.")
+@click.option("--prefix", default="", help="With --from, add this prefix to the variable names.")
+@click.option(
+    "--overwrite/--no-overwrite", default=True, help="Allow existing variables to be overwritten.  [default: overwrite]"
+)
+@click.option("--list", "listing", is_flag=True, help="Print the environment variables, and change nothing.")
+@click.option("--resolve", is_flag=True, help="With --list, show the values that come from ConfigMaps and Secrets.")
+@write_options("steer-set")
+@click.pass_obj
+def env(
+    session: Session,
+    /,
+    words: tuple[str, ...],
+    how: WriteOptions,
+    pattern: str,
+    more: tuple[str, ...],
+    source: str,
+    keys: tuple[str, ...],
+    prefix: str,
+    overwrite: bool,
+    listing: bool,
+    resolve: bool,
+    **options: Any,
+) -> int:
+    """Update the environment variables of a pod template.
+
+    \b
+    Examples:
+      # Set LOG and remove OLD
+      steer set env deploy/web LOG=debug OLD-
+      steer set env deploy/web --from configmap/settings
+    """
+    what, changes = _split(words)
+    entries = [*changes, *more]
+    if "-" in entries:
+        entries = [word for word in entries if word != "-"] + [
+            line for line in sys.stdin.read().split("\n") if "=" in line
+        ]
+    removed = {word[:-1] for word in entries if "=" not in word}
+    variables = [dict(zip(("name", "value"), word.split("=", 1), strict=True)) for word in entries if "=" in word]
+
+    async def change(client: AsyncClient, document: Document) -> None:
+        added = [*variables, *(await _variables_from(session, client, source, keys, prefix) if source else ())]
+        found = containers(document, pattern)
+        if not found:
+            name = f"{document['kind']}/{document['metadata']['name']}"
+            click.echo(f'Warning: {name} does not have any containers matching "{pattern}"', err=True)
+        for container in found:
+            present = {variable["name"]: variable for variable in container.get("env", ())}
+            for variable in added:
+                old = present.get(variable["name"], variable)
+                if not overwrite and old != variable:
+                    raise click.ClickException(
+                        f"{document['kind'].lower()}s/{document['metadata']['name']} '{variable['name']}' already has a value "
+                        f"({old.get('value', '')}), and --overwrite is false"
+                    )
+                present[variable["name"]] = variable
+            if kept := [variable for name, variable in present.items() if name not in removed]:
+                container["env"] = kept
+            else:
+                container.pop("env", None)
+            if listing:
+                click.echo(f"# {document['kind']} {document['metadata']['name']}, container {container['name']}")
+                for variable in kept:
+                    print_line(await _variable_line(session, client, variable, resolve=resolve))
+
+    return _run(session, what, options, None if listing else how, change, "env updated")
+
+
+async def _data(session: Session, client: AsyncClient, kind: str, name: str) -> dict[str, str]:
+    """What a ConfigMap or Secret holds, as text."""
+    document = await client.get(kind, name, session.namespace, timeout=session.timeout)
+    data = document.get("data") or {}
+    if document["kind"] != "Secret":
+        return dict(data)
+    import base64  # noqa: PLC0415 - seldom needed
+
+    return {key: base64.b64decode(value).decode(errors="replace") for key, value in data.items()}
+
+
+async def _variables_from(
+    session: Session, client: AsyncClient, source: str, keys: Iterable[str], prefix: str
+) -> list[Document]:
+    """A variable for each key of a ConfigMap or Secret, which it goes on to refer to."""
+    plural, slash, name = source.partition("/")
+    info = await session.kind(client, plural)
+    if not slash or info.kind not in ("ConfigMap", "Secret"):
+        raise click.ClickException(
+            f"unsupported resource specified in --from: {source}: use configmap/NAME or secret/NAME"
+        )
+    wanted = set(keys)
+    found = []
+    for key in sorted(await _data(session, client, info.plural, name)):
+        if wanted and key not in wanted:
+            continue
+        variable = _NO_VARIABLE.sub("_", key).upper()
+        if variable != key:
+            click.echo(f"Warning: key {key} transferred to {variable}", err=True)
+        reference = "configMapKeyRef" if info.kind == "ConfigMap" else "secretKeyRef"
+        found.append({"name": prefix + variable, "valueFrom": {reference: {"key": key, "name": name}}})
+    return found
+
+
+async def _variable_line(session: Session, client: AsyncClient, variable: Document, *, resolve: bool) -> str:
+    """A variable as a line: KEY=VALUE, or a comment that says where its value comes from."""
+    name, origin = variable["name"], variable.get("valueFrom") or {}
+    for field, kind in (("configMapKeyRef", "configmap"), ("secretKeyRef", "secret")):
+        if reference := origin.get(field):
+            if resolve:
+                return f"{name}={(await _data(session, client, kind, reference['name'])).get(reference['key'], '')}"
+            return f"# {name} from {kind} {reference['name']}, key {reference['key']}"
+    if "fieldRef" in origin:
+        return f"# {name} from field path {origin['fieldRef']['fieldPath']}"
+    if "resourceFieldRef" in origin:
+        return f"# {name} from resource field {origin['resourceFieldRef']['resource']}"
+    return f"{name}={variable.get('value', '')}"

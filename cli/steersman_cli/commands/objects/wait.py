@@ -1,0 +1,134 @@
+"""`wait`: wait for a condition on objects."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any
+
+import click
+
+from steersman.client import AsyncClient
+from steersman_cli.commands.objects.selection import select_objects, selection_options
+from steersman_cli.commands.objects.writes import run_all
+from steersman_cli.formats.jsonpath import JsonPathError, relaxed, text_of
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.output import print_line
+from steersman_cli.framework.session import Session, Target, label_of
+
+Document = dict[str, Any]
+
+
+def condition_of(text: str) -> Callable[[Document], bool]:
+    """The test that `--for` names: `condition=Ready[=false]`, `jsonpath=PATH[=VALUE]`, `create`.
+
+    Raises:
+        click.UsageError: it is none of these.
+    """
+    condition_type, _, rest = text.partition("=")
+    if condition_type == "create" and not rest:
+        return lambda _: True
+    if condition_type == "condition" and rest:
+        kind, _, wanted = rest.partition("=")
+        wanted = (wanted or "true").lower()
+
+        def has_condition(document: Document) -> bool:
+            conditions = document.get("status", {}).get("conditions") or ()
+            return any(c["type"].lower() == kind.lower() and c["status"].lower() == wanted for c in conditions)
+
+        return has_condition
+    if condition_type == "jsonpath" and rest:
+        path, found, value = rest.partition("}=")
+        path = path + "}" if found else path
+        if not found and not rest.startswith("{"):
+            path, found, value = rest.partition("=")
+        try:
+            wanted_path = relaxed(path)
+        except JsonPathError as error:
+            raise click.ClickException(str(error)) from error
+        value = value.strip("'\"")
+
+        def has_value(document: Document) -> bool:
+            try:
+                values = wanted_path.values(document)
+            except JsonPathError:  # an index beyond what there is by now
+                return False
+            return bool(values) and (not found or any(text_of(one) == value for one in values))
+
+        return has_value
+    raise click.UsageError(
+        f"unrecognized condition --for={text}: use condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete"
+    )
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
+@selection_options
+@click.option(
+    "--for",
+    "goal",
+    required=True,
+    help="The condition to wait for: condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete.",
+)
+@click.option(
+    "--timeout", default="30s", show_default=True, help="How long to wait before giving up, such as 90s or 5m."
+)
+@click.pass_obj
+def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **options: Any) -> int:
+    """Wait for a condition on one or many objects.
+
+    \b
+    Examples:
+      steer wait pod/web-1 --for condition=Ready
+      steer wait pods -l app=web --for delete --timeout 2m
+    """
+    limit = seconds_of(timeout)
+    gone = goal == "delete"
+    test = (lambda _: False) if gone else condition_of(goal)
+
+    async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
+        (name,) = target.names
+        try:
+            async with asyncio.timeout(limit):
+                await _wait_for_condition(client, target, name, namespace, test, gone=gone, must_exist=goal != "create")
+        except TimeoutError:
+            place = f"{target.info.plural}/{name}"
+            raise click.ClickException(f"timed out waiting for the condition on {place}") from None
+        print_line(
+            f"{label_of(target.info.api_version, target.info.kind, name)} {'deleted' if gone else 'condition met'}"
+        )
+
+    async def work(client: AsyncClient) -> int:
+        meant = await select_objects(session, client, what, options)
+        if not meant and not gone:
+            raise click.ClickException("no matching resources found")
+        return await run_all(("", handle_object(client, *single)) for single in meant)
+
+    return session.run(work)
+
+
+async def _wait_for_condition(
+    client: AsyncClient,
+    target: Target,
+    name: str,
+    namespace: str,
+    test: Callable[[Document], bool],
+    *,
+    gone: bool,
+    must_exist: bool,
+) -> None:
+    fields = f"metadata.name={name}"
+    listed = await client.list(target.key, namespace, fields=fields)
+    if not listed.items:
+        if gone:
+            return
+        if must_exist:
+            await client.get(target.key, name, namespace)  # raises if it does not exist
+    if any(test(document) for document in listed.items):
+        return
+    async for event in client.watch(target.key, namespace, fields=fields, revision=listed.revision):
+        if event.type == "DELETED":
+            if gone:
+                return
+        elif test(event.object):
+            return

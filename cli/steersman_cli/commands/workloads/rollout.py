@@ -1,0 +1,240 @@
+"""`rollout`: show, pause, restart and undo the rollouts of workloads."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, rfc3339
+from steersman.types import DaemonSet, Deployment, StatefulSet
+from steersman_cli.commands.objects.descriptions.workloads import template_text
+from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
+from steersman_cli.commands.objects.writes import run_all
+from steersman_cli.commands.workloads.rollout_history import revisions, roll_back
+from steersman_cli.commands.workloads.rollout_status import Workload, rollout_state
+from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.framework.output import print_line, print_rows
+from steersman_cli.framework.session import Session, Target
+
+CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
+KINDS: Final[dict[str, type[Workload]]] = {kind.KIND: kind for kind in (Deployment, StatefulSet, DaemonSet)}
+Step = Callable[[AsyncClient, Workload], Coroutine[Any, Any, None]]
+
+
+@click.group(cls=LazyGroup)
+def rollout() -> None:
+    """Manage the rollout of Deployments, StatefulSets and DaemonSets.
+
+    \b
+    Examples:
+      steer rollout status deploy/web
+      steer rollout undo deploy/web
+    """
+
+
+def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., Step]], click.Command]:
+    """Make a command of a function that returns the action for each selected workload; `deploy` alone means
+    all.
+
+    `refusal` is the error for objects of other kinds, `{kind}` and `{name}` filled in.
+    """
+
+    def decorate(make: Callable[..., Step]) -> click.Command:
+        @click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
+        @selection_options
+        @click.pass_obj
+        def run(session: Session, /, what: tuple[str, ...], **given: Any) -> int:
+            step = make(**{key: value for key, value in given.items() if key not in SELECTION_PARAMETERS})
+
+            async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
+                info, (called,) = target.info, target.names
+                if info.kind not in KINDS:
+                    named = f'{info.plural} "{called}"'
+                    raise click.ClickException(refusal.format(kind=info.kind, name=named))
+                await step(client, await client.get(KINDS[info.kind], called, namespace, timeout=session.timeout))
+
+            async def work(client: AsyncClient) -> int:
+                meant = await select_objects(session, client, what, given, unnamed=True)
+                if not meant:
+                    raise click.ClickException("no resources found")
+                return await run_all(("", handle_object(client, *single)) for single in meant)
+
+            return session.run(work)
+
+        for option in reversed(options):
+            run = option(run)
+        return rollout.command(name, help=make.__doc__)(run)
+
+    return decorate
+
+
+def _label(workload: Workload) -> str:
+    return f"{workload.KIND.lower()}.apps/{workload.name}"
+
+
+def _named(workload: Workload) -> str:
+    return f'{workload.PLURAL}.apps "{workload.name}"'
+
+
+@_command(
+    "status",
+    click.option(
+        "-w", "--watch/--no-watch", default=True, show_default=True, help="Watch the rollout until it is done."
+    ),
+    click.option(
+        "--timeout",
+        type=DURATION,
+        default=0.0,
+        help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
+    ),
+    refusal="no status viewer has been implemented for {kind}",
+)
+def status(watch: bool, timeout: float) -> Step:
+    """Show the status of a rollout.
+
+    \b
+    Examples:
+      steer rollout status deploy/web --timeout 5m
+    """
+
+    async def follow(client: AsyncClient, workload: Workload) -> None:
+        message, done = rollout_state(workload)
+        print_line(message)
+        if done or not watch:
+            return
+        fields = f"metadata.name={workload.name}"
+        async for event in client.watch(type(workload), workload.namespace, fields=fields):
+            if event.type == "DELETED":
+                raise click.ClickException(f'{workload.KIND.lower()} "{workload.name}" was deleted')
+            text, done = rollout_state(event.object)
+            if text != message:
+                print_line(text)
+                message = text
+            if done:
+                return
+
+    async def limited(client: AsyncClient, workload: Workload) -> None:
+        try:
+            async with asyncio.timeout(timeout or None):
+                await follow(client, workload)
+        except TimeoutError:
+            raise click.ClickException("timed out waiting for the condition") from None
+
+    return limited
+
+
+@_command(
+    "history",
+    click.option("--revision", default=0, help="Show the pod template of this revision."),
+    refusal='no history viewer has been implemented for "{kind}"',
+)
+def history(revision: int) -> Step:
+    """List the revisions of a workload.
+
+    \b
+    Examples:
+      steer rollout history deploy/web
+      steer rollout history deploy/web --revision 3
+    """
+
+    async def show(client: AsyncClient, workload: Workload) -> None:
+        known = await revisions(client, workload)
+        causes = {number: one.annotations.get(CHANGE_CAUSE, "") for number, one in known.items()}
+        if not revision:
+            click.echo(_label(workload))
+            rows = [[str(number), cause or "<none>"] for number, cause in causes.items()]
+            print_rows([["REVISION", "CHANGE-CAUSE"], *rows])
+            click.echo()
+            return
+        if revision not in known:
+            raise click.ClickException("unable to find the specified revision")
+        click.echo(f"{_label(workload)} with revision #{revision}")
+        noted = {CHANGE_CAUSE: causes[revision]} if causes[revision] and isinstance(workload, Deployment) else {}
+        click.echo(template_text(known[revision].template, noted))
+
+    return show
+
+
+@_command(
+    "undo",
+    click.option("--to-revision", default=0, help="The revision to roll back to. 0 means the previous revision."),
+    refusal='no rollbacker has been implemented for "{kind}"',
+)
+def undo(to_revision: int) -> Step:
+    """Roll back to a previous revision.
+
+    \b
+    Examples:
+      steer rollout undo deploy/web
+      steer rollout undo deploy/web --to-revision 3
+    """
+
+    async def back(client: AsyncClient, workload: Workload) -> None:
+        print_line(f"{_label(workload)} {await roll_back(client, workload, to_revision)}")
+
+    return back
+
+
+def _paused(*, wanted: bool) -> Step:
+    async def change(client: AsyncClient, workload: Workload) -> None:
+        if not isinstance(workload, Deployment):
+            raise click.ClickException(f"{_named(workload)} {'pausing' if wanted else 'resuming'} is not supported")
+        if workload.spec.paused == wanted:
+            raise click.ClickException(f"{_named(workload)} is {'already' if wanted else 'not'} paused")
+        patch = {"spec": {"paused": wanted or None}}
+        await client.patch(Deployment, workload.name, patch, workload.namespace)
+        print_line(f"{_label(workload)} {'paused' if wanted else 'resumed'}")
+
+    return change
+
+
+@_command("pause", refusal="{name} pausing is not supported")
+def pause() -> Step:
+    """Pause a Deployment, so that changes to its template are not rolled out.
+
+    \b
+    Examples:
+      steer rollout pause deploy/web
+    """
+    return _paused(wanted=True)
+
+
+@_command("resume", refusal="{name} resuming is not supported")
+def resume() -> Step:
+    """Resume a paused Deployment.
+
+    \b
+    Examples:
+      steer rollout resume deploy/web
+    """
+    return _paused(wanted=False)
+
+
+@_command("restart", refusal="{name} restarting is not supported")
+def restart() -> Step:
+    """Restart a workload by replacing its pods according to its update strategy.
+
+    \b
+    Examples:
+      steer rollout restart deploy/web
+    """
+
+    async def mark(client: AsyncClient, workload: Workload) -> None:
+        await restart_workload(client, workload)
+        print_line(f"{_label(workload)} restarted")
+
+    return mark
+
+
+async def restart_workload(client: AsyncClient, workload: Workload) -> None:
+    """Change the pod template, so that all pods are replaced. Raises ApiError, click.ClickException."""
+    if isinstance(workload, Deployment) and workload.spec.paused:
+        raise click.ClickException(f"{_named(workload)} can't restart paused deployment (run rollout resume first)")
+    note = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
+    patch = {"spec": {"template": {"metadata": {"annotations": note}}}}
+    await client.patch(type(workload), workload.name, patch, workload.namespace)

@@ -1,0 +1,103 @@
+"""Lists the revisions of a workload, and rolls back to one of them.
+
+A Deployment's are in its ReplicaSets, those of StatefulSets and DaemonSets in ControllerRevisions.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Final
+
+import click
+
+from steersman import selectors
+from steersman.client import AsyncClient
+from steersman.manifests import Document
+from steersman.types import Deployment
+from steersman_cli.commands.objects.descriptions.workloads import REVISION
+from steersman_cli.commands.workloads.rollout_status import Workload
+from steersman_cli.framework.session import program
+from steersman_common.changes import LAST_APPLIED
+
+HASH_LABEL: Final = "pod-template-hash"
+# Annotations that say something of a Deployment itself; all others belong to a revision, and come back with it.
+DEPLOYMENT_ANNOTATIONS: Final = (
+    LAST_APPLIED,
+    REVISION,
+    *(f"deployment.kubernetes.io/{name}" for name in ("revision-history", "desired-replicas", "max-replicas")),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Revision:
+    """A pod template, and the annotations that were noted with it."""
+
+    template: Document
+    annotations: dict[str, str]
+
+
+async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revision]:
+    """A workload's revisions by their numbers."""
+    labels = str(selectors.from_label_selector(workload.spec.selector))
+    kind = "ReplicaSet" if isinstance(workload, Deployment) else "ControllerRevision"
+    found = {}
+    for document in await client.list(f"apps/v1/{kind}", workload.namespace, labels=labels):
+        meta = document["metadata"]
+        annotations = meta.get("annotations") or {}
+        if not any(owner["uid"] == workload.uid for owner in meta.get("ownerReferences", ())):
+            continue
+        if isinstance(workload, Deployment):
+            number, template = annotations.get(REVISION, ""), document["spec"]["template"]
+        else:
+            number, template = str(document["revision"]), dict(document["data"]["spec"]["template"])
+            template.pop("$patch", None)
+        if number.isdigit():
+            found[int(number)] = Revision(template, annotations)
+    return dict(sorted(found.items()))
+
+
+def current_revision(workload: Workload, known: dict[int, Revision]) -> int:
+    """The number of the revision that a workload has; 0 when it is not known yet."""
+    if isinstance(workload, Deployment):
+        return int(workload.metadata.annotations.get(REVISION, "0") or 0)
+    return max(known, default=0)
+
+
+async def roll_back(client: AsyncClient, workload: Workload, to_revision: int) -> str:
+    """Give a workload an earlier template, 0: the one before; return the message to print.
+
+    Raises:
+        click.ClickException: there is no such revision, or the Deployment is paused.
+    """
+    known = await revisions(client, workload)
+    current = current_revision(workload, known)
+    number = to_revision or max((one for one in known if one != current), default=0)
+    if isinstance(workload, Deployment) and workload.spec.paused:
+        resume = f"{program()} rollout resume deployment/{workload.name}"
+        raise click.ClickException(
+            f"you cannot rollback a paused deployment; resume it first with '{resume}' and try again"
+        )
+    if number not in known:
+        if to_revision:
+            raise click.ClickException(f"unable to find specified revision {to_revision} in history")
+        if isinstance(workload, Deployment):
+            raise click.ClickException(f'no rollout history found for deployment "{workload.name}"')
+        raise click.ClickException("no last revision to roll back to")
+    if number == current:
+        return f"skipped rollback (current template already matches revision {number})"
+    patch = _patch(workload, known[number])
+    await client.patch(type(workload), workload.name, patch, workload.namespace, format="json")
+    return "rolled back"
+
+
+def _patch(workload: Workload, revision: Revision) -> list[dict[str, Any]]:
+    template = revision.template
+    changes: list[dict[str, Any]] = [{"op": "replace", "path": "/spec/template", "value": template}]
+    if isinstance(workload, Deployment):
+        (template.get("metadata", {}).get("labels") or {}).pop(HASH_LABEL, None)
+        annotations = {
+            key: value for key, value in workload.metadata.annotations.items() if key in DEPLOYMENT_ANNOTATIONS
+        }
+        annotations |= {key: value for key, value in revision.annotations.items() if key not in DEPLOYMENT_ANNOTATIONS}
+        changes.append({"op": "add", "path": "/metadata/annotations", "value": annotations})
+    return changes

@@ -1,0 +1,41 @@
+"""Named volumes whose `driver_opts` make them something else: a bind mount, an NFS export or a tmpfs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from steersman_cli.compose.notes import Notes
+
+Document = dict[str, Any]
+
+
+def mount_of(volume: Document, notes: Notes, claim: str, existing: Collection[str]) -> Document | None:
+    """The keys that replace those of a service's mount of this volume; None if the volume is an ordinary claim."""
+    if volume.get("driver", "local") != "local":
+        notes.leave_out("volume plug-ins are not supported, so the data is stored in an ordinary claim", "driver")
+        return None
+    options = {key: str(value) for key, value in (volume.get("driver_opts") or {}).items() if key != "size"}
+    if not options:
+        return None
+    if claim in existing:  # as with Docker, options apply only when a volume is created
+        why = (
+            f"the volume already exists as the claim {claim}. To apply the options, save its data and delete the claim"
+        )
+        notes.leave_out(why, "driver_opts")
+        return None
+    kind, device = options.get("type", ""), options.get("device", "")
+    flags = dict(flag.partition("=")[::2] for flag in options.get("o", "").replace(",", " ").split())
+    read_only = {"read_only": True} if "ro" in flags else {}
+    if flags.keys() & {"bind", "rbind"} and device:
+        return {"type": "bind", "source": device, "bind": {"create_host_path": False}} | read_only
+    host, _, export = device.rpartition(":")
+    if kind in ("nfs", "nfs4") and (server := flags.get("addr") or host):
+        if ignored := sorted(flags.keys() - {"addr", "ro", "rw"}):
+            notes.change(f"the export is mounted with the node's defaults, without {', '.join(ignored)}", "driver_opts")
+        return {"type": "nfs", "nfs": {"server": server, "path": export}} | read_only
+    if kind == "tmpfs":
+        notes.change("each container gets a tmpfs of its own, without the options in `o`", "driver_opts")
+        return {"type": "tmpfs"}
+    notes.leave_out("only bind, nfs and tmpfs are supported, so the data is stored in an ordinary claim", "driver_opts")
+    return None

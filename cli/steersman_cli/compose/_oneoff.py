@@ -1,0 +1,79 @@
+"""The pods of `compose run`: one container of a service, which is not restarted and does not answer to its name."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Any
+
+from steersman.client import AsyncClient
+from steersman.types import Pod
+from steersman_cli.compose import _binds
+from steersman_cli.compose._states import ONE_OFF, POLL_S, Container
+from steersman_cli.compose.convert import SERVICE, Conversion, published_ports
+from steersman_cli.compose.project import Project
+from steersman_cli.compose.running import START_TIMEOUT_S, StartError
+
+Document = dict[str, Any]
+
+
+def with_overrides(project: Project, name: str, keys: Document) -> Project:
+    """The project with the keys of one service replaced, and with any named volumes that these add."""
+    named: Document = {
+        mount["source"]: {} for mount in keys["volumes"] if mount["type"] == "volume" and mount.get("source")
+    }
+    project = project.with_service(name, **keys, restart="no")
+    return replace(project, document=project.document | {"volumes": named | (project.document.get("volumes") or {})})
+
+
+def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> Document:
+    """The pod. It has anonymous volumes of its own, and runs beside the service's containers."""
+    workload = conversion.services[service][-1]
+    template = copy.deepcopy(workload["spec"]["template"])
+    metadata, spec = template["metadata"], template["spec"]
+    metadata["labels"][ONE_OFF] = metadata["labels"].pop(SERVICE)
+    metadata |= {"name": name} if name else {"generateName": f"{workload['metadata']['name'][:50]}-run-"}
+    spec["restartPolicy"] = "Never"
+    spec.get("affinity", {}).pop("podAntiAffinity", None)
+    spec["containers"][0] |= {"stdin": stdin, "stdinOnce": stdin}
+    anonymous = _binds.anonymous_claims(conversion.shared, service)
+    spec["volumes"] = [
+        {"name": volume["name"], "emptyDir": {}}
+        if volume.get("persistentVolumeClaim", {}).get("claimName") in anonymous
+        else volume
+        for volume in spec.get("volumes", ())
+    ]
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": conversion.namespace}, "spec": spec}
+
+
+async def create(
+    client: AsyncClient, project: Project, conversion: Conversion, service: str, *, name: str, stdin: bool, local: bool
+) -> str:
+    """Create the pod and publish its ports, which are deleted with it. Returns its name. Raises ApiError."""
+    metadata = (await client.create(pod_of(conversion, service, name=name, stdin=stdin)))["metadata"]
+    owner = {"apiVersion": "v1", "kind": "Pod", "name": metadata["name"], "uid": metadata["uid"]}
+
+    def owned(api_version: str, kind: str, object_name: str) -> Document:
+        own = {"name": object_name, "namespace": conversion.namespace, "ownerReferences": [owner]}
+        return {"apiVersion": api_version, "kind": kind, "metadata": own}
+
+    isolated = any(document["kind"] == "NetworkPolicy" for document in conversion.shared)
+    ports = published_ports(
+        metadata["name"], project.services[service], {ONE_OFF: service}, owned, local=local, isolated=isolated
+    )
+    await client.apply(ports, namespace=conversion.namespace, check=True)
+    return str(metadata["name"])
+
+
+async def wait(client: AsyncClient, namespace: str, name: str, states: Collection[str]) -> Container:
+    """Wait until the pod's container is in one of these states. Raises StartError, ApiError."""
+    deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
+    while True:
+        container = Container(await client.get(Pod, name, namespace))
+        if container.start_error or (container.state == "created" and asyncio.get_running_loop().time() > deadline):
+            raise StartError(f"{name} cannot start: {container.start_error or container.delay or container.summary}")
+        if container.state in states:
+            return container
+        await asyncio.sleep(POLL_S)

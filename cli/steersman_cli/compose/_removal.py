@@ -1,0 +1,169 @@
+"""Stops and removes a project's services, and deletes what they no longer need."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Iterator
+from typing import Any, Final
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Pod
+from steersman_cli.compose import _binds, _states
+from steersman_cli.compose._states import POLL_S, STOPPED, Service
+from steersman_cli.compose.convert import PROJECT, SERVICE
+from steersman_cli.compose.project import Project
+
+Document = dict[str, Any]
+
+MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that a project made
+MANAGER_NAME: Final = "steer-compose"
+VOLUMES: Final = "persistentvolumeclaims"
+REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: how many `start` starts
+
+
+class Remover:
+    """Acts on one Compose project in one namespace."""
+
+    def __init__(self, client: AsyncClient, project: str, namespace: str, say: Callable[[str], None]) -> None:
+        self._client = client
+        self._project = project
+        self._namespace = namespace
+        self._say = say
+
+    async def objects(self, kind: str) -> list[Document]:
+        return list((await self._client.list(kind, self._namespace, labels=f"{PROJECT}={self._project}")).items)
+
+    async def services(self) -> dict[str, Service]:
+        return await _states.services(self._client, self._namespace, self._project)
+
+    async def delete(self, kind: str, name: str, *, wait: bool = False, grace: int | None = None) -> None:
+        """Delete an object if it exists. With `wait`, return when it and its pods are gone."""
+        try:
+            propagation: Any = "Foreground" if wait else "Background"
+            await self._client.delete(kind, name, self._namespace, propagation=propagation, grace=grace)
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+        while wait and (await self._client.list(kind, self._namespace, fields=f"metadata.name={name}")).items:
+            await asyncio.sleep(POLL_S)
+
+    async def halt(self, service: Service, grace: int | None = None) -> None:
+        """Stop a service's containers, and wait until they are gone. `grace` replaces `stop_grace_period`."""
+        spec = service.workload["spec"]
+        if service.kind == "jobs" and all(container.pod.finished for container in service.containers):
+            return
+        patches: dict[str, Document] = {
+            "deployments": {
+                "metadata": {"annotations": {REPLICAS: str(spec.get("replicas"))}},
+                "spec": {"replicas": 0},
+            },
+            "jobs": {"spec": {"suspend": True}},
+            "daemonsets": {"spec": {"template": {"spec": {"nodeSelector": {STOPPED: "true"}}}}},
+        }
+        if not service.is_stopped:
+            await self._client.patch(service.kind, service.name, patches[service.kind], self._namespace)
+        labels = f"{PROJECT}={self._project},{SERVICE}={_states.service_of(service.workload)}"
+        while pods := [
+            pod for pod in (await self._client.list(Pod, self._namespace, labels=labels)).items if not pod.finished
+        ]:
+            for pod in pods if grace is not None else ():
+                # A grace period of 0 would remove the pod before its container has stopped.
+                if pod.deleting and (pod.metadata.deletion_grace_period_seconds or 0) > max(1, grace or 0):
+                    await self.delete("pods", pod.name, grace=max(1, grace or 0))
+            await asyncio.sleep(POLL_S)
+
+    async def stop(
+        self, names: Collection[str], project: Project | None, grace: int | None = None
+    ) -> dict[str, Service]:
+        """Stop services, each before those that it depends on. Returns those that exist."""
+        existing = {name: service for name, service in (await self.services()).items() if name in names}
+        for wave in _waves(existing, project):
+            await asyncio.gather(*(self.halt(existing[name], grace) for name in wave))
+        return existing
+
+    async def remove(self, names: Collection[str], project: Project | None, grace: int | None = None) -> list[Service]:
+        """Stop services, and delete their workloads, names and ports."""
+        removed = await self.stop(names, project, grace)
+        await asyncio.gather(*(self.delete(service.kind, service.name, wait=True) for service in removed.values()))
+        await self.prune(removed, ())
+        for service in removed.values():
+            self._say(f"{service.workload['kind'].lower()}/{service.name} removed")
+        return list(removed.values())
+
+    async def prune(self, services: Collection[str | None], wanted: Iterable[Document]) -> None:
+        """Delete the Services and NetworkPolicies of these services that are not wanted. None stands for the networks."""
+        keep = {(document["kind"], document["metadata"]["name"]) for document in wanted}
+        for kind in ("services", "networkpolicies"):
+            for document in await self.objects(kind):
+                spec, name = document["spec"], document["metadata"]["name"]
+                selector = spec.get("selector") or spec.get("podSelector", {}).get("matchLabels", {})
+                if selector.get(SERVICE) in services and (document["kind"], name) not in keep:
+                    await self.delete(kind, name)
+
+    async def down(
+        self, names: Collection[str], project: Project | None, *, volumes: bool, whole: bool, grace: int | None
+    ) -> bool:
+        """Remove services; with `whole`, also the project's shared objects. Returns whether there was anything."""
+        removed = await self.remove(names, project, grace)
+        for container in await _states.containers(self._client, self._namespace, self._project):
+            if whole and container.is_one_off:
+                await self.delete("pods", container.pod.name, wait=True)
+        remaining = list((await self.services()).values())
+        in_use, released = (
+            claims_of(service.workload for service in remaining),
+            claims_of(service.workload for service in removed),
+        )
+        deleted = False
+        for claim in await self.objects(VOLUMES):
+            name, annotations = claim["metadata"]["name"], claim["metadata"].get("annotations", {})
+            # Docker never deletes the directory of a bind mount, and never reuses a removed container's anonymous volume.
+            wanted = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
+            if wanted and name not in in_use and (whole or name in released):
+                await self.delete(VOLUMES, name, wait=_binds.DISPOSABLE in annotations)
+                self._say(f"persistentvolumeclaim/{name} removed")
+                deleted = True
+        if whole and not remaining:
+            for kind in ("services", "networkpolicies", "configmaps", "secrets"):
+                for document in await self.objects(kind):
+                    await self.delete(kind, document["metadata"]["name"])
+            await self._drop_namespace()
+        return bool(removed) or deleted
+
+    async def _drop_namespace(self) -> None:
+        """Remove the namespace if the project made it and nothing is in it that lasts."""
+        try:
+            namespace = await self._client.get("namespaces", self._namespace)
+        except ApiError as error:
+            if error.reason == "NotFound":
+                return
+            raise
+        labels = namespace["metadata"].get("labels", {})
+        if labels.get(MANAGED_BY) != MANAGER_NAME:
+            return
+        claims = [claim["metadata"] for claim in (await self._client.list(VOLUMES, self._namespace)).items]
+        claims = [claim for claim in claims if "deletionTimestamp" not in claim]
+        binds = [claim["name"] for claim in claims if _binds.BIND_SOURCE in claim.get("annotations", {})]
+        if named := [claim["name"] for claim in claims if claim["name"] not in binds]:
+            self._say(f"volumes were kept: {', '.join(named)}; `down --volumes` deletes them")
+        if binds:
+            self._say(
+                f"the data of bind mounts was kept; `steer -n {self._namespace} delete pvc {' '.join(binds)}` deletes it"
+            )
+        if not claims and not (await self._client.list(Pod, self._namespace, limit=1)).items:
+            await self._client.delete("namespaces", self._namespace)
+
+
+def claims_of(workloads: Iterable[Document]) -> set[str]:
+    """The claims that workloads name."""
+    volumes = (volume for workload in workloads for volume in workload["spec"]["template"]["spec"].get("volumes", ()))
+    return {volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume}
+
+
+def _waves(names: Iterable[str], project: Project | None) -> Iterator[list[str]]:
+    """Groups of services that can stop together, because none of the remaining services depends on them."""
+    remaining = set(names)
+    while remaining:
+        needed = {other for name in remaining for other in project.dependencies(name)} if project else set()
+        yield sorted(remaining - needed)
+        remaining &= needed

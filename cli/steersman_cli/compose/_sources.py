@@ -1,0 +1,71 @@
+"""The text of a project's files: where a key is, and mistakes that docker-compose explains badly or not at all."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from steersman import goyaml
+from steersman.texts import decoded, read_text
+from steersman_cli.compose import _limits
+
+_MERGE_TAG: Final = re.compile(r"!(reset|override)\b")  # Compose's own, which manifests do not have
+_COMMENT: Final = re.compile(rb"(?m)(^|\s)#.*$")
+
+
+def locate(files: Sequence[Path], path: Sequence[str]) -> str:
+    """The place of a key in the first file that has it, as `compose.yaml:12`; "" if none has.
+
+    A key that a service inherits is located at the service's `extends`.
+    """
+    roots = [(file, root) for file in files for root in _limits.documents(file)]
+    for wanted in (path, (*path[:2], "extends")):
+        for file, root in roots:
+            if number := _line(root, wanted):
+                return f"{file.name}:{number}"
+    return ""
+
+
+def _line(node: Any, path: Sequence[str]) -> int:
+    """A list stands for all keys below it, because docker-compose merges and reorders lists."""
+    line = 0
+    for word in path:
+        entries = {key.value: (key, value) for key, value in _limits.entries(node)}
+        if word not in entries:
+            return line if isinstance(node.value, list) and node.value and not entries else 0
+        key, node = entries[word]
+        line = key.start_mark.line + 1
+    return line
+
+
+def check_syntax(files: Iterable[Path]) -> None:
+    """Raise ValueError, with the messages that manifests get, if a file is not YAML."""
+    for file in files:
+        try:
+            with suppress(OSError):
+                if file.is_file():
+                    list(goyaml.documents(_MERGE_TAG.sub(lambda tag: " " * len(tag[0]), read_text(file))))
+        except ValueError as error:
+            raise ValueError(f"{file}: {error}") from None
+
+
+def check_env_files(files: Iterable[Path]) -> None:
+    """Raise ValueError for an env file that docker-compose would silently misread."""
+    for file in files:
+        try:
+            data = file.read_bytes() if file.is_file() else b""
+        except OSError:
+            continue  # docker-compose reports it
+        try:
+            decoded(_COMMENT.sub(b"", data))
+        except ValueError as error:
+            raise ValueError(f"{file}: {error}") from None
+        if match := re.search(rb"\r[^\r\n\0]", data):
+            line = data.count(b"\n", 0, match.start()) + 1
+            raise ValueError(
+                f"{file}: line {line} ends with a carriage return (CR) alone, so the lines after it would be lost: "
+                "save the file with LF or CRLF line endings"
+            )

@@ -1,0 +1,362 @@
+"""Converts a Compose project to Kubernetes objects.
+
+| Compose | Kubernetes |
+|---|---|
+| service | Deployment; a Job when it runs once; a DaemonSet with `mode: global` |
+| its name, its aliases | headless Services, with an annotation for names that no Service can have |
+| published ports | a Service of type LoadBalancer |
+| named volume, config, secret | PersistentVolumeClaim, ConfigMap, Secret |
+| networks | NetworkPolicies, where they keep services apart |
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Final
+
+from steersman.deprecation import renamed_names
+from steersman_cli.compose import _binds, _colocation, _pods, networking, scheduling
+from steersman_cli.compose.containers import container, seconds
+from steersman_cli.compose.notes import Notes
+from steersman_cli.compose.project import Project, ProjectError
+from steersman_cli.compose.storage import PodStorage, Storage, object_name
+from steersman_common.annotations import DNS_ALIASES
+
+Document = dict[str, Any]
+
+PROJECT: Final = "compose.steersman.io/project"  # labels of everything that a project made
+SERVICE: Final = "compose.steersman.io/service"
+IMAGE_DIGEST_ANNOTATION: Final = (
+    "compose.steersman.io/image"  # annotation of a pod: the contents of an image that was built here
+)
+CONFIG_HASH: Final = "compose.steersman.io/config-hash"  # annotation of a pod: its template, configs and secrets
+_UNLIMITED: Final = 2**31 - 1  # as a Job's backoffLimit
+STOP_GRACE_S: Final = 10  # Docker's
+JOB_RESTART_POLICIES: Final = ("no", "on-failure")
+
+# What is understood here, or makes no difference in a cluster.
+_SUPPORTED_KEYS: Final = frozenset(
+    [
+        "annotations",
+        "attach",
+        "build",
+        "cap_add",
+        "cap_drop",
+        "command",
+        "configs",
+        "container_name",
+        "cpus",
+        "depends_on",
+        "deploy",
+        "develop",
+        "dns",
+        "dns_opt",
+        "dns_search",
+        "entrypoint",
+        "env_file",
+        "environment",
+        "expose",
+        "extra_hosts",
+        "gpus",
+        "group_add",
+        "healthcheck",
+        "hostname",
+        "image",
+        "init",
+        "ipc",
+        "label_file",
+        "labels",
+        "links",
+        "mem_limit",
+        "mem_reservation",
+        "networks",
+        "network_mode",
+        "pid",
+        "platform",
+        "ports",
+        "post_start",
+        "pre_stop",
+        "privileged",
+        "profiles",
+        "pull_policy",
+        "read_only",
+        "restart",
+        "runtime",
+        "scale",
+        "secrets",
+        "security_opt",
+        "shm_size",
+        "stdin_open",
+        "stop_grace_period",
+        "stop_signal",
+        "sysctls",
+        "tmpfs",
+        "tty",
+        "user",
+        "volumes",
+        "volumes_from",
+        "working_dir",
+    ]
+)
+_BUILD_KEYS: Final = frozenset(
+    ("args", "context", "dockerfile", "labels", "no_cache", "pull", "secrets", "tags", "target")
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Conversion:
+    """The Kubernetes objects of a Compose project, and the warnings from converting it.
+
+    Attributes:
+    shared: objects of the whole project: volumes, files, networks.
+    services: the objects of each service, its workload last.
+    order: names of the services, each after those that it depends on.
+    left_out: keys that have no effect (their path, and why).
+    changed: keys that work differently than with Docker (their path, and how).
+    sources: by service, the paths of this machine that it mounts, and whether a missing one is created.
+    obstacles: by service, why it cannot start in this cluster.
+    """
+
+    namespace: str
+    shared: tuple[Document, ...]
+    services: dict[str, tuple[Document, ...]]
+    order: tuple[str, ...]
+    left_out: tuple[tuple[tuple[str, ...], str], ...]
+    changed: tuple[tuple[tuple[str, ...], str], ...] = ()
+    sources: dict[str, dict[str, bool]] = field(default_factory=dict)
+    obstacles: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def documents(self) -> list[Document]:
+        """All objects, in the order in which they can be applied."""
+        return [*self.shared, *(document for name in self.order for document in self.services[name])]
+
+
+def convert(
+    project: Project,
+    *,
+    local: bool,
+    namespace: str = "",
+    built: dict[str, str] | None = None,
+    claims: Mapping[str, str] | None = None,
+) -> Conversion:
+    """Convert a project, for a namespace of its own or the one named. Nothing is changed on this machine.
+
+    `local`: whether the cluster is on this machine, sees its files, and has its address. `built`: digests of the images that
+    the cluster has, by service. `claims`: the namespace's existing claims, each with its node or "". Raises OSError when a
+    file of a config or secret can't be read, ProjectError when its variable is not set or two names collide.
+    """
+    _check_names(project)
+    namespace, claims = namespace or object_name(project.name), claims or {}
+    labelled = partial(_labelled, project.name, namespace)
+    directory = project.files[0].absolute().parent if project.files else None
+    storage = Storage(project.document, labelled, local=local, directory=directory, existing=claims)
+    storage.claims()
+    storage.files()
+    lasting = {claim["metadata"]["name"] for claim in storage.objects if claim["kind"] == "PersistentVolumeClaim"}
+    notes = {name: Notes(name) for name in project.services}
+    mounted = {name: storage.of_service(name, service, notes[name]) for name, service in project.services.items()}
+    used = [_claims(pod) & lasting for pod in mounted.values()] + [
+        {
+            storage.claim_of(mount["source"])
+            for mount in service.get("volumes") or ()
+            if mount["type"] == "volume" and mount.get("source")
+        }
+        & lasting
+        for service in project.inactive.values()
+    ]
+    policies = networking.policies(project.document | {"services": project.all_services}, labelled)
+    services: dict[str, tuple[Document, ...]] = {}
+    for name, service in project.services.items():
+        notes[name].unknown(service, _SUPPORTED_KEYS)
+        notes[name].unknown(service.get("build") or {}, _BUILD_KEYS, "build")
+        networking.check_service(service, notes[name], local=local)
+        for number, claim in enumerate(_colocation.companions(_claims(mounted[name]) & lasting, used, claims)):
+            volume = f"same-node-{number}"
+            mounted[name].volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
+        template = _pod(project, name, mounted[name], notes[name], local=local)
+        annotations = template["metadata"]["annotations"]
+        if digest := (built or {}).get(name):
+            annotations[IMAGE_DIGEST_ANNOTATION] = digest
+        annotations[CONFIG_HASH] = _config_hash(template, storage.objects)
+        workload = _workload(project, name, template, labelled)
+        ports = published_ports(name, service, _selector(project, name), labelled, local=local, isolated=bool(policies))
+        if ports and workload["spec"].get("strategy", {}).get("type") != "RollingUpdate":
+            ports[0]["spec"]["publishNotReadyAddresses"] = True  # as with Docker, an unhealthy container still answers
+        services[name] = (*_headless_services(project, name, labelled), *ports, workload)
+    all_notes = (*notes.values(), *storage.notes, *_network_notes(project))
+    unsupported = [((key,), "this key is not supported") for key in ("models", "jobs") if project.document.get(key)]
+    return Conversion(
+        namespace,
+        (*storage.objects, *policies),
+        services,
+        project.with_dependencies(project.services),
+        tuple(dict.fromkeys((*(note for part in all_notes for note in part.found), *unsupported))),
+        tuple(dict.fromkeys(note for part in all_notes for note in part.changed)),
+        {name: pod.sources for name, pod in mounted.items()},
+        {name: why for name, pod in mounted.items() if (why := _colocation.conflict(_claims(pod), claims))},
+    )
+
+
+def published_ports(
+    name: str, service: Document, selector: Document, labelled: networking.Labelled, *, local: bool, isolated: bool
+) -> list[Document]:
+    """The Service for a service's published ports and, if policies isolate the service, the policy that opens them."""
+    balancer = networking.published(name, service, selector, labelled, local=local)
+    if balancer is None:
+        return []
+    policy = networking.published_ports_policy(name, service, selector, labelled) if isolated else None
+    return [balancer] if policy is None or not service.get("networks") else [balancer, policy]
+
+
+def image_of(project: Project, name: str) -> str:
+    """The image of a service; one that is only built gets the name that Docker gives it."""
+    return project.services[name].get("image") or f"{project.name}-{name}"
+
+
+def _labelled(project: str, namespace: str, api_version: str, kind: str, name: str) -> Document:
+    metadata = {"name": name, "namespace": namespace, "labels": {PROJECT: project}}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
+
+
+def _selector(project: Project, name: str) -> Document:
+    return {PROJECT: project.name, SERVICE: name}
+
+
+def _check_names(project: Project) -> None:
+    """Raises ProjectError if two names would become one Kubernetes name."""
+    for section in ("services", "volumes", "networks", "configs", "secrets"):
+        seen: dict[str, str] = {}
+        for key in project.document.get(section) or {}:
+            if (other := seen.setdefault(object_name(key), key)) != key:
+                place = project.line(section, key)
+                raise ProjectError(
+                    f"{place and f'{place}: '}the {section} {other} and {key} would both be named {object_name(key)} "
+                    "in the cluster: rename one"
+                )
+
+
+def _network_notes(project: Project) -> Iterable[Notes]:
+    for key, network in (project.document.get("networks") or {}).items():
+        notes = Notes(key, section="networks")
+        networking.check_network(network or {}, notes)
+        yield notes
+
+
+def _claims(pod: PodStorage) -> set[str]:
+    return {
+        volume["persistentVolumeClaim"]["claimName"]
+        for volume in pod.volumes.values()
+        if "persistentVolumeClaim" in volume
+    }
+
+
+def _headless_services(project: Project, name: str, labelled: networking.Labelled) -> list[Document]:
+    """A Service for each name that only this service has. The first also lists the other names as its DNS aliases."""
+    service, links = project.services[name], networking.links({"services": project.all_services})
+    owners = Counter(
+        alias
+        for other, keys in project.all_services.items()
+        for alias in networking.names(other, keys, links.get(other, ()))
+    )
+    own, *others = networking.headless_services(name, service, links.get(name, ()), _selector(project, name), labelled)
+    services = [own, *(other for other in others if owners[other["metadata"]["name"]] == 1)]
+    aliases = networking.docker_names(name, service, links.get(name, ()))
+    if scheduling.replicas(service) == 1 and not service.get("container_name"):
+        aliases.append(f"{project.name}-{name}-1".lower())
+    taken = {made["metadata"]["name"] for made in services}
+    if aliases := [alias for alias in aliases if alias not in taken]:
+        own["metadata"]["annotations"] = {DNS_ALIASES: ",".join(aliases)}
+    return services
+
+
+def _pod(project: Project, name: str, storage: PodStorage, notes: Notes, *, local: bool) -> Document:
+    service, selector = project.services[name], _selector(project, name)
+    main = container(object_name(name), service, image_of(project, name), notes)
+    spec: Document = {
+        "containers": [main | ({"volumeMounts": storage.mounts} if storage.mounts else {})],
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "terminationGracePeriodSeconds": seconds(service.get("stop_grace_period"), STOP_GRACE_S),
+        **({"volumes": [*storage.volumes.values()]} if storage.volumes else {}),
+        **scheduling.placement(service, selector, notes),
+        **_pods.spec(service, notes, local=local),
+    }
+    metadata = _pods.metadata(service, storage, local=local, job=_is_job(project, name))
+    metadata["labels"] |= selector | networking.labels(service)
+    metadata["labels"] |= networking.shared_labels(project.document, service.get("networks") or ())
+    template = {"metadata": metadata, "spec": spec}
+    if _writes_data(template):
+        scheduling.protect_data(service, spec, selector, notes)
+    return template
+
+
+def _config_hash(template: Document, objects: Iterable[Document]) -> str:
+    """Changes with the template and with the files that it mounts, because a running pod would not see new files."""
+    names = set()
+    for volume in template["spec"].get("volumes", ()):
+        names.add(("ConfigMap", volume.get("configMap", {}).get("name")))
+        names.add(("Secret", volume.get("secret", {}).get("secretName")))
+    files = [document for document in objects if (document["kind"], document["metadata"]["name"]) in names]
+    return hashlib.sha256(json.dumps([template, files], sort_keys=True).encode()).hexdigest()[:16]
+
+
+def _is_job(project: Project, name: str) -> bool:
+    """Whether the file says that a service runs to completion."""
+    service = project.services[name]
+    awaited = any(
+        (other.get("depends_on") or {}).get(name, {}).get("condition") == "service_completed_successfully"
+        for other in project.all_services.values()
+    )
+    mode = (service.get("deploy") or {}).get("mode") or ""
+    return awaited or mode.endswith("-job") or _pods.restart_policy(service)[0] == "no"
+
+
+def _workload(project: Project, name: str, template: Document, labelled: networking.Labelled) -> Document:
+    service, selector = project.services[name], _selector(project, name)
+    number = scheduling.replicas(service)
+    if _is_job(project, name):
+        policy, attempts = _pods.restart_policy(service)
+        template["spec"]["restartPolicy"] = "OnFailure" if policy == "on-failure" else "Never"
+        job = labelled("batch/v1", "Job", object_name(name))
+        job["spec"] = {
+            # A Job fails as soon as the restart that reaches its limit begins.
+            "backoffLimit": 0 if policy != "on-failure" else attempts + 1 if attempts else _UNLIMITED,
+            "completions": number,
+            "parallelism": number,
+            "template": template,
+        }
+        return job
+    if (service.get("deploy") or {}).get("mode") == "global":
+        daemon = labelled("apps/v1", "DaemonSet", object_name(name))
+        daemon["spec"] = {"selector": {"matchLabels": selector}, "template": template}
+        return daemon
+    deployment = labelled("apps/v1", "Deployment", object_name(name))
+    deployment["metadata"]["annotations"] = {_binds.DATA_IN_CLAIMS: "true"}
+    deployment["spec"] = {
+        "replicas": number,
+        "selector": {"matchLabels": selector},
+        "strategy": scheduling.strategy(service, keeps_data=_writes_data(template)),
+        "template": template,
+    }
+    return deployment
+
+
+def _writes_data(template: Document) -> bool:
+    """Whether a pod can write to a volume that the pod after it gets too."""
+    spec = template["spec"]
+    lasting = {
+        volume["name"]
+        for volume in spec.get("volumes", ())
+        if "persistentVolumeClaim" in volume or "hostPath" in volume
+    }
+    mounts = spec["containers"][0].get("volumeMounts", ())
+    return any(mount["name"] in lasting and not mount.get("readOnly") for mount in mounts)
+
+
+__getattr__ = renamed_names(__name__, ONCE="JOB_RESTART_POLICIES", BUILT="IMAGE_DIGEST_ANNOTATION")

@@ -1,0 +1,207 @@
+"""Converts a Compose project's service names, published ports and networks to Services and NetworkPolicies."""
+
+from __future__ import annotations
+
+import hashlib
+import ipaddress
+from collections.abc import Callable, Iterable
+from typing import Any, Final
+
+from steersman.deprecation import renamed_names
+from steersman_cli.compose.notes import Notes
+from steersman_cli.compose.storage import object_name
+
+Document = dict[str, Any]
+Labelled = Callable[[str, str, str], Document]
+
+NETWORK: Final = "compose.steersman.io/network-"  # label of a pod: which networks it is on
+_SHARED_NETWORK: Final = (
+    "compose.steersman.io/shared-"  # the same for networks of several projects, by their real names
+)
+_NO_NETWORK: Final = "compose.steersman.io/no-network"  # label of a pod with `network_mode: none`
+_ASSIGNED_PORTS: Final = range(61000, 65536)  # above the ports that Linux gives to outgoing connections
+
+
+def links(project: Document) -> dict[str, list[str]]:
+    """The aliases that `links` (such as `db:database`) give to each service."""
+    found: dict[str, list[str]] = {}
+    for service in (project.get("services") or {}).values():
+        for link in service.get("links") or ():
+            other, _, alias = link.partition(":")
+            found.setdefault(other, []).append(alias or other)
+    return found
+
+
+def names(name: str, service: Document, linked: Iterable[str] = ()) -> list[str]:
+    """The names of a service's headless Services: its own name, its network aliases and its link aliases."""
+    return list(dict.fromkeys(map(object_name, docker_names(name, service, linked))))
+
+
+def docker_names(name: str, service: Document, linked: Iterable[str] = ()) -> list[str]:
+    """The names by which Docker's DNS server knows a service, in lower case."""
+    aliases = [
+        alias for network in (service.get("networks") or {}).values() for alias in (network or {}).get("aliases") or ()
+    ]
+    known = [name, *aliases, *linked, service.get("container_name") or "", service.get("hostname") or ""]
+    return list(dict.fromkeys(alias.lower() for alias in known if alias))
+
+
+def headless_services(
+    name: str, service: Document, linked: Iterable[str], selector: Document, labelled: Labelled
+) -> list[Document]:
+    """A headless Service for each name: any port answers, as between Docker's containers, also before health checks pass."""
+    made = []
+    for one in names(name, service, linked):
+        found = labelled("v1", "Service", one)
+        found["spec"] = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": selector}
+        made.append(found)
+    return made
+
+
+def published(name: str, service: Document, selector: Document, labelled: Labelled, *, local: bool) -> Document | None:
+    """The Service that brings published ports out of the cluster; None: it has none."""
+    balancer = labelled("v1", "Service", published_name(name))
+    ports: dict[tuple[int, str], Document] = {}
+    for number, port in enumerate(service.get("ports") or ()):
+        if _is_loopback(port) and not local:
+            continue
+        target, protocol = int(port["target"]), port.get("protocol", "tcp").upper()
+        outside = int(str(port.get("published") or 0).partition("-")[0])
+        outside = outside or _assigned_port(f"{balancer['metadata']['namespace']}/{name}", number)
+        fields = {"name": f"port-{number}", "port": outside, "targetPort": target, "protocol": protocol}
+        ports.setdefault((outside, protocol), fields)  # a file may name a port for IPv4 and for IPv6
+    if not ports:
+        return None
+    balancer["spec"] = {"type": "LoadBalancer", "selector": selector, "ports": [*ports.values()]}
+    if local:
+        balancer["spec"]["loadBalancerIP"] = "127.0.0.1"
+    return balancer
+
+
+def published_name(name: str) -> str:
+    """The name of the Service and the NetworkPolicy for a service's published ports."""
+    return f"{object_name(name)[:53].rstrip('-')}-published"
+
+
+def _assigned_port(service: str, number: int) -> int:
+    """The host port for an entry that names none. It looks random, as Docker's does, but every `up` gives the same."""
+    start = int.from_bytes(hashlib.sha256(service.encode()).digest()[:4])
+    return _ASSIGNED_PORTS[(start + number) % len(_ASSIGNED_PORTS)]
+
+
+def _is_loopback(port: Document) -> bool:
+    return bool(port.get("host_ip")) and ipaddress.ip_address(port["host_ip"].strip("[]")).is_loopback
+
+
+def check_service(service: Document, notes: Notes, *, local: bool) -> None:
+    """Warn about the ports and network settings of a service that work differently than with Docker."""
+    for network, settings in (service.get("networks") or {}).items():
+        notes.unknown(settings or {}, frozenset(("aliases",)), "networks", network)
+    for port in service.get("ports") or ():
+        address = port.get("host_ip", "")
+        if _is_loopback(port) and not local:
+            forward = f"port-forward deploy/{object_name(notes.service)} {port.get('published', '')}:{port['target']}"
+            notes.leave_out(
+                f"a port on {address} is not published, because a load balancer would make it public; "
+                f"reach it with `steer -n PROJECT {forward}`",
+                "ports",
+            )
+        elif address not in ("", "0.0.0.0", "::", "127.0.0.1"):
+            where = "127.0.0.1" if local else "the load balancer's address"
+            notes.change(f"the port is published on {where}, not on {address}", "ports")
+    if service.get("network_mode") == "host":
+        how = (
+            "the service uses a lab node's network. The ports that it listens on answer on this machine's localhost, "
+            "but `localhost` in the container is the node"
+            if local
+            else "the service uses the network of the node that runs it"
+        )
+        notes.change(how, "network_mode")
+
+
+def check_network(network: Document, notes: Notes) -> None:
+    """Warn about the settings of a network that work differently than with Docker."""
+    notes.unknown(network, frozenset(("name", "internal", "external", "attachable", "labels", "driver", "enable_ipv4")))
+    if network.get("driver", "bridge") not in ("bridge", "overlay"):
+        notes.leave_out("all services use the cluster's pod network", "driver")
+    if network.get("external"):
+        notes.change("services of other projects are reached as SERVICE.PROJECT, not by their names alone", "external")
+
+
+def labels(service: Document) -> Document:
+    """The pod labels that record a service's networks."""
+    if service.get("network_mode") == "none":
+        return {_NO_NETWORK: "true"}
+    return {_label(NETWORK, network): "true" for network in service.get("networks") or {}}
+
+
+def shared_labels(project: Document, networks: Iterable[str]) -> Document:
+    """The pod labels for those networks that other projects can join: external ones, and those with a `name`."""
+    declared = {key: (project.get("networks") or {}).get(key) or {} for key in networks}
+    return {
+        _label(_SHARED_NETWORK, network["name"]): "true"
+        for key, network in declared.items()
+        if "name" in network and (network.get("external") or network["name"] != f"{project.get('name')}_{key}")
+    }
+
+
+def _label(prefix: str, network: str) -> str:
+    return prefix + object_name(network)[:55].rstrip("-")
+
+
+def policies(project: Document, labelled: Labelled) -> list[Document]:
+    """The NetworkPolicies that isolate networks from each other. There are none if all services share the same
+    networks.
+    """
+
+    def policy(name: str, selector: Document, **rules: list[Document]) -> Document:
+        spec = {"podSelector": selector, "policyTypes": [direction.title() for direction in rules], **rules}
+        return labelled("networking.k8s.io/v1", "NetworkPolicy", object_name(name)) | {"spec": spec}
+
+    services = (project.get("services") or {}).values()
+    made = []
+    if any(service.get("network_mode") == "none" for service in services):
+        made.append(policy("no-network", {"matchLabels": {_NO_NETWORK: "true"}}, ingress=[], egress=[]))
+    memberships = {frozenset(service["networks"]) for service in services if service.get("networks")}
+    used = {network for networks in memberships for network in networks}
+    internal = _internal(project, used)
+    if len(memberships) < 2 and not internal:
+        return made
+    # A service that is also on an ordinary network has a route to the outside.
+    only_internal = [{"key": _label(NETWORK, name), "operator": "DoesNotExist"} for name in sorted(used - internal)]
+    dns = {"ports": [{"port": 53, "protocol": protocol} for protocol in ("UDP", "TCP")]}
+    for network in sorted(used):
+        members = {"matchLabels": {_label(NETWORK, network): "true"}}
+        peers: list[Document] = [{"podSelector": members}]
+        if shared := shared_labels(project, [network]):
+            peers.append({"namespaceSelector": {}, "podSelector": {"matchLabels": shared}})
+        made.append(policy(f"network-{network}", members, ingress=[{"from": peers}]))
+        if network in internal:
+            confined = members | ({"matchExpressions": only_internal} if only_internal else {})
+            made.append(policy(f"internal-{network}", confined, egress=[{"to": peers}, dns]))
+    return made
+
+
+def published_ports_policy(name: str, service: Document, selector: Document, labelled: Labelled) -> Document | None:
+    """The policy that admits all traffic to published ports; None: it has none."""
+    ports = [
+        {"port": int(port["target"]), "protocol": port.get("protocol", "tcp").upper()}
+        for port in service.get("ports") or ()
+    ]
+    if not ports:
+        return None
+    policy = labelled("networking.k8s.io/v1", "NetworkPolicy", published_name(name))
+    policy["spec"] = {
+        "podSelector": {"matchLabels": selector},
+        "policyTypes": ["Ingress"],
+        "ingress": [{"ports": ports}],
+    }
+    return policy
+
+
+def _internal(project: Document, used: Iterable[str]) -> set[str]:
+    declared = project.get("networks") or {}
+    return {network for network in used if (declared.get(network) or {}).get("internal")}
+
+
+__getattr__ = renamed_names(__name__, open_door="published_ports_policy", by_name="headless_services")

@@ -1,0 +1,391 @@
+"""Starts a converted project in dependency order, waits for it, and removes it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+
+from steersman.client import AsyncClient
+from steersman.deprecation import renamed_names
+from steersman.errors import ApiError
+from steersman.types import Job, Pod  # noqa: F401 - released names of this module
+from steersman_cli.compose import _binds, _legacy, _removal, _states
+from steersman_cli.compose._removal import MANAGED_BY, MANAGER_NAME, VOLUMES
+from steersman_cli.compose._states import POLL_S
+from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion  # noqa: F401 - SERVICE is a released name here
+from steersman_cli.compose.project import Project
+
+Document = dict[str, Any]
+Say = Callable[[str], None]
+
+# Kinds that a project may have, besides its volumes.
+KINDS: Final = (*_states.WORKLOADS, "services", "networkpolicies", "configmaps", "secrets")
+FAILURE_REASONS: Final = (*_states.CANNOT_START, "CrashLoopBackOff")
+START_TIMEOUT_S: Final = 300.0  # for commands without --wait-timeout; it includes pulling images
+_STARTED, _HEALTHY, _COMPLETED = "service_started", "service_healthy", "service_completed_successfully"
+
+
+class StartError(Exception):
+    """A service doesn't start; the message says which and why."""
+
+
+@dataclass(frozen=True, slots=True)
+class UpOptions:
+    """The flags of `docker compose up`.
+
+    Attributes:
+        wait: return only when the services are healthy, not as soon as they have started.
+        only_dependencies: start what the named services depend on, but not these services.
+    """
+
+    wait: bool = True
+    no_deps: bool = False
+    force_recreate: bool = False
+    no_recreate: bool = False
+    renew_anonymous_volumes: bool = False
+    remove_orphans: bool = False
+    only_dependencies: bool = False
+
+
+class ProjectRunner:
+    """Starts and removes one Compose project in one namespace."""
+
+    def __init__(self, client: AsyncClient, project: str, namespace: str, say: Say) -> None:
+        self._client = client
+        self._project = project
+        self._namespace = namespace
+        self._say = say
+        self._remover = _removal.Remover(client, project, namespace, say)
+        self._delays: dict[str, str] = {}  # why each service that is waited for has not started
+
+    async def up(
+        self,
+        conversion: Conversion,
+        project: Project,
+        wanted: Sequence[str],
+        timeout_s: float,
+        options: UpOptions = UpOptions(),
+    ) -> None:
+        """Create everything, each service once its dependencies are met. Raises ApiError, StartError."""
+        named = wanted or conversion.order
+        order = [name for name in project.with_dependencies(named) if name in named or not options.no_deps]
+        existing = await self._remover.services()
+        legacy = [
+            name
+            for name in order
+            if name in existing
+            and _states.config_hash(existing[name].workload) is None
+            and not (options.only_dependencies and name in named)
+        ]
+        of_dependencies = replace(options, force_recreate=False, renew_anonymous_volumes=False)
+        kept = {
+            name: existing[name]
+            for name in legacy
+            if await self._keeps_legacy(
+                conversion, project, name, existing[name], options if name in named else of_dependencies
+            )
+        }
+        for name in () if options.no_recreate else legacy:
+            if name not in kept and _legacy.loses_restarts(existing[name].workload, project.services[name]):
+                self._say(
+                    f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
+                    "Add `restart: unless-stopped` to keep restarting it"
+                )
+        await self._ensure_namespace()
+        await self._handle_orphans(existing.keys() - project.all_services.keys(), remove=options.remove_orphans)
+        if options.renew_anonymous_volumes:
+            await self._drop_anonymous_volumes(conversion, named)
+            existing = await self._remover.services()
+        await self._apply(conversion.shared)
+        await self._remover.prune([None], conversion.shared)
+        pending, unconfirmed, replaced = list(order), set[str](), set[str]()
+        async with self._limited(timeout_s):
+            while pending or unconfirmed:
+                unconfirmed = {name for name in unconfirmed if not self._meets(existing, name, _STARTED)}
+                for name in [name for name in pending if self._may_start(project, name, order, pending, existing)]:
+                    pending.remove(name)
+                    if options.only_dependencies and name in named:
+                        continue
+                    if name in kept:
+                        await self._update_legacy(conversion, name, kept[name], update=not options.no_recreate)
+                        continue
+                    restart = any(
+                        how.get("restart") and other in replaced for other, how in project.dependencies(name).items()
+                    )
+                    force = restart or (options.force_recreate and name in named)
+                    if await self._start(
+                        conversion, project, name, existing.get(name), force=force, keep=options.no_recreate
+                    ):
+                        replaced.add(name)
+                    unconfirmed.add(name)
+                await asyncio.sleep(POLL_S if pending or unconfirmed else 0)
+                existing = await self._remover.services()
+            if options.wait:
+                await self._wait({name: _COMPLETED if _is_awaited(project, name) else _HEALTHY for name in order})
+
+    async def _keeps_legacy(
+        self, conversion: Conversion, project: Project, name: str, old: _states.Service, options: UpOptions
+    ) -> bool:
+        """Whether a service that 0.2.0 started keeps its containers. Raises StartError if replacing them loses data."""
+        if old.is_stopped or all(own.state == "exited" or own.start_error for own in old.current):
+            return False
+        forced = options.force_recreate or options.renew_anonymous_volumes
+        if options.no_recreate or (
+            not forced and _legacy.is_unchanged(old.workload, conversion, name, project.services[name])
+        ):
+            return True
+        if paths := await _legacy.paths_at_risk(self._client, old, conversion, name):
+            raise StartError(
+                f"service {name} keeps {', '.join(paths)} inside its container, which an earlier version of steer "
+                "started. Replacing the container would lose this data, so nothing was changed. Save the data (a dump "
+                f"through `steer compose exec`, or `steer compose cp`), then run `steer compose stop {name}` and "
+                "`steer compose up`. To start only the other services, use `up --no-recreate`"
+            )
+        return False
+
+    async def _update_legacy(self, conversion: Conversion, name: str, old: _states.Service, *, update: bool) -> None:
+        """Update the names, ports and replicas of a service that 0.2.0 started, and leave its containers running."""
+        *others, workload = conversion.services[name]
+        if update:
+            await self._remover.prune([name], others)
+            await self._apply(others)
+            if old.kind == "deployments":
+                patch = {"spec": {"replicas": workload["spec"]["replicas"]}}
+                await self._client.patch(old.kind, old.name, patch, self._namespace)
+        self._say(
+            f"Warning: service {name} keeps the container that an earlier version of steer started. Keys that the "
+            "earlier version ignored, such as user names and hooks, and changed configs take effect after "
+            f"`steer compose up --force-recreate {name}`"
+        )
+
+    def _may_start(
+        self,
+        project: Project,
+        name: str,
+        selected: Sequence[str],
+        pending: Sequence[str],
+        existing: dict[str, _states.Service],
+    ) -> bool:
+        """Whether a service's dependencies are met. Raises StartError if a required one has failed."""
+        for other, how in project.dependencies(name).items():
+            try:
+                if other in pending or (
+                    other in selected and not self._meets(existing, other, how.get("condition", _STARTED))
+                ):
+                    return False
+            except StartError as error:
+                if how.get("required", True):
+                    raise StartError(f"a dependency of {name} failed: {error}") from None
+                self._say(f"service/{name}: an optional dependency failed: {error}")
+        return True
+
+    async def _start(
+        self,
+        conversion: Conversion,
+        project: Project,
+        name: str,
+        old: _states.Service | None,
+        *,
+        force: bool,
+        keep: bool,
+    ) -> bool:
+        """Bring one service's objects up to date. Returns whether it gets new containers."""
+        *others, workload = conversion.services[name]
+        if keep and old is not None and old.kind != "jobs":
+            await self._replace_exited(old)
+            await self._resume(old, workload["spec"].get("replicas"), keep=True)
+            self._say(f"service/{name} started")
+            return old.is_stopped
+        await self.check_mounts(conversion, name)
+        changed = old is None or (not keep and _states.config_hash(old.workload) != _states.config_hash(workload))
+        if old is not None and "jobs" in (old.kind, f"{workload['kind'].lower()}s"):
+            # A Job cannot change. One that has ended runs again, as a container that has exited does.
+            runs = old.kind == "jobs" and old.current and all(container.state == "running" for container in old.current)
+            changed = (
+                changed
+                or force
+                or not runs
+                or old.workload["spec"]["parallelism"] != workload["spec"].get("parallelism")
+            )
+        if old is not None and (old.workload["kind"] != workload["kind"] or (old.kind == "jobs" and changed)):
+            await self._remover.delete(old.kind, old.name, wait=True)
+            old, changed = None, True
+        if old is not None and force:
+            await self._remover.halt(old)
+        elif old is not None and not changed:
+            changed = await self._replace_exited(old)
+        await self._remover.prune([name], others)
+        files = {_states.FILES: ",".join(str(file.absolute()) for file in project.files)}
+        metadata = workload["metadata"] | {"annotations": workload["metadata"].get("annotations", {}) | files}
+        await self._apply([*others, workload | {"metadata": metadata}] if old is None or old.kind != "jobs" else others)
+        if old is not None:
+            await self._resume(old, workload["spec"].get("replicas"), keep=False)
+        fresh = changed or force or old is None or old.is_stopped
+        replicas = workload["spec"].get("replicas")
+        scaled = old is not None and old.workload["spec"].get("replicas") != replicas
+        self._say(f"service/{name} {'started' if fresh else f'scaled to {replicas}' if scaled else 'is up to date'}")
+        return fresh
+
+    async def _replace_exited(self, service: _states.Service) -> bool:
+        """Delete the pods whose containers have exited or cannot start, so that the workload tries again."""
+        stuck = [container for container in service.current if container.state == "exited" or container.start_error]
+        await asyncio.gather(*(self._remover.delete("pods", container.pod.name, wait=True) for container in stuck))
+        return bool(stuck)
+
+    async def _resume(self, service: _states.Service, replicas: int | None, *, keep: bool) -> None:
+        """Undo `stop`. With `keep`, a Deployment gets back the replicas that it had, and otherwise the file's."""
+        if service.kind == "daemonsets":
+            patch: Document = {"spec": {"template": {"spec": {"nodeSelector": None}}}}
+        elif service.kind == "deployments" and keep and service.is_stopped:
+            before = service.workload["metadata"].get("annotations", {}).get(_removal.REPLICAS)
+            patch = {"spec": {"replicas": int(before) if before else replicas}}
+        else:
+            return
+        await self._client.patch(service.kind, service.name, patch, self._namespace)
+
+    async def check_mounts(self, conversion: Conversion, name: str) -> None:
+        """Create the missing directories of a service's bind mounts. Raises StartError if a mount is impossible."""
+        if name in conversion.obstacles:
+            raise StartError(f"service {name} cannot start: {conversion.obstacles[name]}")
+        await asyncio.to_thread(_prepare_sources, name, conversion.sources.get(name, {}))
+        own = {document["metadata"]["name"] for document in conversion.shared}
+        references = (
+            ("persistentVolumeClaim", "claimName", VOLUMES),
+            ("configMap", "name", "configmaps"),
+            ("secret", "secretName", "secrets"),
+        )
+        for volume in conversion.services[name][-1]["spec"]["template"]["spec"].get("volumes", ()):
+            for source, key, kind in references:
+                if source not in volume or (external := volume[source][key]) in own:
+                    continue
+                if not (await self._client.list(kind, self._namespace, fields=f"metadata.name={external}")).items:
+                    raise StartError(
+                        f"service {name} mounts the external {source} {external}, which does not exist: "
+                        f"create it in the namespace {self._namespace}"
+                    )
+
+    async def _handle_orphans(self, orphans: set[str], *, remove: bool) -> None:
+        if orphans and remove:
+            await self._remover.remove(orphans, None)
+        elif orphans:
+            self._say(
+                f"Warning: found orphan services that are no longer in the file: {', '.join(sorted(orphans))}. "
+                "Remove them with --remove-orphans"
+            )
+
+    async def _drop_anonymous_volumes(self, conversion: Conversion, names: Sequence[str]) -> None:
+        claims = {claim for name in names for claim in _binds.anonymous_claims(conversion.shared, name)}
+        users = [
+            name
+            for name, service in (await self._remover.services()).items()
+            if claims & _removal.claims_of([service.workload])
+        ]
+        if others := sorted(set(users) - set(names)):
+            raise StartError(f"cannot renew anonymous volumes that other services use: also name {', '.join(others)}")
+        await self._remover.remove(users, None)
+        for claim in claims:
+            await self._remover.delete(VOLUMES, claim, wait=True)
+
+    async def _ensure_namespace(self) -> None:
+        """Create the namespace. One that `down` is still deleting must be gone first."""
+        metadata = {"name": self._namespace, "labels": {MANAGED_BY: MANAGER_NAME, PROJECT: self._project}}
+        while True:
+            try:
+                await self._client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+            except ApiError as error:
+                if error.reason == "Forbidden":  # a user with a role in an existing namespace can still use it
+                    await self._client.get("namespaces", self._namespace)
+                elif error.reason != "AlreadyExists":
+                    raise
+                elif await self._is_terminating():
+                    await asyncio.sleep(POLL_S)
+                    continue
+            return
+
+    async def _is_terminating(self) -> bool:
+        namespaces = (await self._client.list("namespaces", fields=f"metadata.name={self._namespace}")).items
+        return all("deletionTimestamp" in namespace["metadata"] for namespace in namespaces)
+
+    async def _apply(self, documents: Iterable[Document]) -> None:
+        await self._client.apply(list(documents), namespace=self._namespace, check=True)
+
+    # --- waiting ---
+
+    async def ready(self, services: Sequence[str], timeout_s: float, *, ended: bool = False) -> None:
+        """Wait until services run and are healthy; `ended`: until they have done their work. Raises StartError."""
+        async with self._limited(timeout_s):
+            await self._wait(dict.fromkeys(services, _COMPLETED if ended else _HEALTHY))
+
+    async def _wait(self, conditions: dict[str, str]) -> None:
+        while True:
+            existing = await self._remover.services()
+            done = {name for name, service in existing.items() if service.has_condition("Complete")}
+            conditions = {
+                name: wanted
+                for name, wanted in conditions.items()
+                if name not in done and not self._meets(existing, name, wanted)
+            }
+            if not conditions:
+                return
+            await asyncio.sleep(POLL_S)
+
+    def _meets(self, existing: dict[str, _states.Service], name: str, condition: str) -> bool:
+        """Whether a service meets a condition. Reports new reasons for a delay. Raises StartError."""
+        service = existing.get(name)
+        try:
+            met = service is not None and _states.meets(service, condition)
+        except _states.UnmetError as error:
+            raise StartError(f"service {name} {error}") from None
+        if met:
+            self._delays.pop(name, None)
+            return True
+        containers = service.containers if service is not None else ()
+        stopping = any(container.pod.deleting for container in containers)  # new pods may be waiting for these
+        delay = "" if stopping else next((container.delay for container in containers if container.delay), "")
+        if delay and delay != self._delays.get(name):
+            self._say(f"service/{name}: {delay}")
+        self._delays[name] = delay or next((container.summary for container in containers), "no container exists yet")
+        return False
+
+    @asynccontextmanager
+    async def _limited(self, timeout_s: float) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(timeout_s):
+                yield
+        except TimeoutError:
+            reasons = "; ".join(f"{name}: {delay}" for name, delay in sorted(self._delays.items()))
+            raise StartError(
+                f"not running after {timeout_s:g} s: {reasons or 'old containers are still stopping'}. "
+                f"See `steer -n {self._namespace} events`"
+            ) from None
+
+    # --- down ---
+
+    async def down(self, *, volumes: bool) -> bool:
+        """Remove the whole project, with its data if requested; return whether there was anything."""
+        return await self._remover.down(await self._remover.services(), None, volumes=volumes, whole=True, grace=None)
+
+
+def _is_awaited(project: Project, name: str) -> bool:
+    """Whether another service waits for this one to complete."""
+    return any(project.dependencies(other).get(name, {}).get("condition") == _COMPLETED for other in project.services)
+
+
+def _prepare_sources(service: str, sources: dict[str, bool]) -> None:
+    """Create directories as the user. The node would create them as root."""
+    for source, create in sources.items():
+        try:
+            if create and not Path(source).exists():
+                Path(source).mkdir(parents=True)
+            Path(source).stat()
+        except PermissionError:
+            continue  # the node may
+        except OSError as error:
+            raise StartError(f"service {service} cannot mount {source}: {error.strerror}") from None
+
+
+__getattr__ = renamed_names(__name__, BAD="FAILURE_REASONS", OURS="MANAGER_NAME", Running="ProjectRunner")

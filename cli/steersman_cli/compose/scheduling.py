@@ -1,0 +1,124 @@
+"""Converts a service's `deploy` section: replicas, placement and update strategy."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+from steersman_cli.compose._gpus import uses_gpus
+from steersman_cli.compose.notes import Notes
+
+Document = dict[str, Any]
+
+_CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(.+?)\s*")
+_KNOWN: Final = frozenset(
+    ("endpoint_mode", "labels", "mode", "placement", "replicas", "resources", "restart_policy", "update_config")
+)
+
+
+def replicas(service: Document) -> int:
+    """How many containers a service has."""
+    replicas = (service.get("deploy") or {}).get("replicas", service.get("scale"))
+    return 1 if replicas is None else int(replicas)
+
+
+def placement(service: Document, selector: Document, notes: Notes) -> Document:
+    """The fields of a pod that say where it may run."""
+    deploy = service.get("deploy") or {}
+    notes.unknown(deploy, _KNOWN, "deploy")
+    placement = deploy.get("placement") or {}
+    notes.unknown(deploy.get("update_config") or {}, frozenset(("parallelism", "order")), "deploy", "update_config")
+    notes.unknown(
+        deploy.get("restart_policy") or {}, frozenset(("condition", "max_attempts")), "deploy", "restart_policy"
+    )
+    found: Document = {}
+    constraints = list(placement.get("constraints") or ())
+    if architecture := (service.get("platform") or "").split("/")[1:2]:
+        constraints.append(f"node.platform.arch == {architecture[0]}")
+    terms = [term for text in constraints if (term := _term(text, notes))]
+    if terms:
+        required = {"nodeSelectorTerms": [{"matchExpressions": terms}]}
+        found["affinity"] = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
+    spread = [
+        _spread(_label(preference["spread"]), 1, "ScheduleAnyway", selector)
+        for preference in placement.get("preferences") or ()
+        if preference.get("spread")
+    ]
+    if placement.get("max_replicas_per_node"):
+        most = int(placement["max_replicas_per_node"])
+        if most == 1:
+            term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector}}
+            anti = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+            found.setdefault("affinity", {})["podAntiAffinity"] = anti
+        else:
+            spread.append(_spread("kubernetes.io/hostname", most, "DoNotSchedule", selector))
+    if spread:
+        found["topologySpreadConstraints"] = spread
+    return found
+
+
+def _spread(key: str, skew: int, otherwise: str, selector: Document) -> Document:
+    labels = {"matchLabels": selector}
+    return {"maxSkew": skew, "topologyKey": key, "whenUnsatisfiable": otherwise, "labelSelector": labels}
+
+
+def _label(name: str) -> str:
+    """The node label that Swarm's word stands for."""
+    if name in ("node.hostname", "node.id"):
+        return "kubernetes.io/hostname"
+    if name.startswith("node.platform."):
+        return {"os": "kubernetes.io/os", "arch": "kubernetes.io/arch"}[name.removeprefix("node.platform.")]
+    return re.sub(r"^(node|engine)\.labels\.", "", name)
+
+
+def _term(text: str, notes: Notes) -> Document | None:
+    match = _CONSTRAINT.fullmatch(text)
+    if match is None:
+        notes.leave_out(f"{text!r} is not NAME == VALUE or NAME != VALUE", "deploy", "placement", "constraints")
+        return None
+    name, operator, value = match.groups()
+    if name == "node.role":
+        if value == ("manager" if operator == "==" else "worker"):
+            notes.leave_out("pods run on nodes, never on control hosts", "deploy", "placement", "constraints")
+        return None
+    values = {"x86_64": "amd64", "aarch64": "arm64"}
+    return {
+        "key": _label(name),
+        "operator": "In" if operator == "==" else "NotIn",
+        "values": [values.get(value, value)],
+    }
+
+
+def protect_data(service: Document, pod: Document, selector: Document, notes: Notes) -> None:
+    """Keep a second pod of a single-container service from starting until the first one has exited.
+
+    The Recreate strategy covers updates only. After a restart, a drain or a deletion, a ReplicaSet creates the
+    replacement while the old pod is still shutting down. The scheduler counts such a pod for anti-affinity.
+    """
+    deploy = service.get("deploy") or {}
+    if (deploy.get("update_config") or {}).get("order") == "start-first":
+        why = "the old and the new container would write to the same volume, so the old one is stopped first"
+        notes.leave_out(why, "deploy", "update_config", "order")
+    if replicas(service) <= 1 and deploy.get("mode") != "global":
+        # All nodes have the same value of this label, and in a lab they all see the same bind mounts.
+        term = {"topologyKey": "kubernetes.io/os", "labelSelector": {"matchLabels": selector}}
+        pod.setdefault("affinity", {})["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+
+
+def strategy(service: Document, *, keeps_data: bool) -> Document:
+    """How a Deployment replaces its pods. Two that write to one volume never run side by side.
+
+    As with Docker, a single container stops before its successor starts, unless `update_config` says otherwise.
+    So does a container with GPUs, because its successor may need them.
+    """
+    update = (service.get("deploy") or {}).get("update_config") or {}
+    if keeps_data or (not update and replicas(service) <= 1):
+        return {"type": "Recreate"}
+    at_once = int(update.get("parallelism", 1)) or "100%"
+    first = update.get("order") == "start-first"
+    rolling = {"maxSurge": at_once, "maxUnavailable": 0} if first else {"maxSurge": 0, "maxUnavailable": at_once}
+    return (
+        {"type": "RollingUpdate", "rollingUpdate": rolling}
+        if update or uses_gpus(service)
+        else {"type": "RollingUpdate"}
+    )

@@ -1,0 +1,310 @@
+"""Converts a service's named volumes, bind mounts, configs and secrets."""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from steersman.deprecation import renamed_names
+from steersman_cli.compose import _binds, _drivers
+from steersman_cli.compose.notes import Notes
+from steersman_cli.compose.project import ProjectError
+from steersman_cli.compose.scheduling import replicas
+from steersman_common.containeroptions import TMPFS_OPTION
+
+Document = dict[str, Any]
+
+DEFAULT_CLAIM_SIZE: Final = "10Gi"  # of a named volume whose driver_opts name none
+MAX_COPIED_FILE_BYTES: Final = 1 << 20  # bytes of a file that fits into a ConfigMap
+FILE_KEY: Final = "content"  # the key under which a ConfigMap or Secret has a file
+_TMPFS_DEFAULTS: Final = ("noexec", "nosuid", "nodev")  # Docker's; later options override them
+
+
+@dataclass(slots=True)
+class PodStorage:
+    """The storage of one service.
+
+    Attributes:
+        fill: the mount paths of volumes that get the image's files while they are empty.
+        tmpfs: mount options by path.
+        sources: the paths of this machine that are mounted, and whether a missing one is created.
+    """
+
+    volumes: dict[str, Document] = field(default_factory=dict)
+    mounts: list[Document] = field(default_factory=list)
+    fill: list[str] = field(default_factory=list)
+    tmpfs: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    sources: dict[str, bool] = field(default_factory=dict)
+
+    def add(self, name: str, source: Document, target: str, **options: Any) -> None:
+        """Mount a volume. Options without a value are left out."""
+        self.volumes.setdefault(name, {"name": name, **source})
+        self.mounts.append(
+            {"name": name, "mountPath": target} | {key: value for key, value in options.items() if value}
+        )
+
+
+class Storage:
+    """Collects the claims, ConfigMaps and Secrets that a project's services mount.
+
+    Args:
+        local: whether nodes see this machine's files, as a lab's do.
+        labelled: makes an object of the project.
+        directory: the project's directory.
+        existing: the claims that the namespace already has.
+    """
+
+    def __init__(
+        self,
+        project: Document,
+        labelled: Callable[[str, str, str], Document],
+        *,
+        local: bool,
+        directory: Path | None = None,
+        existing: Collection[str] = (),
+    ) -> None:
+        self._directory = directory or Path.cwd()
+        self._bind_claims: dict[str, str] = {}  # by source directory
+        self._project = project
+        self._labelled = labelled
+        self._local = local
+        self.objects: list[Document] = []
+        self.notes: list[Notes] = []
+        self._driven: dict[str, Document] = {}  # the named volumes that are no claims, as mounts without a target
+        for key, volume in (project.get("volumes") or {}).items():
+            self.notes.append(Notes(key, section="volumes"))
+            if mount := _drivers.mount_of(volume or {}, self.notes[-1], object_name(key), existing):
+                self._driven[key] = mount
+
+    # --- what belongs to the project ---
+
+    def claims(self) -> None:
+        """A claim for each named volume that is not external, and for each data directory that nodes can't see."""
+        for key, volume in (self._project.get("volumes") or {}).items():
+            if not (volume or {}).get("external") and key not in self._driven:
+                options = (volume or {}).get("driver_opts") or {}
+                self._claim(object_name(key), str(options.get("size") or DEFAULT_CLAIM_SIZE))
+        if self._local:
+            return
+        for name, service in (self._project.get("services") or {}).items():
+            for _, mount in self._mounts(name, service):
+                if mount["type"] == "bind" and not _is_global(service) and _binds.holds_data(mount):
+                    self._claim_for_bind(mount["source"])
+
+    def _claim(self, name: str, size: str = DEFAULT_CLAIM_SIZE) -> Document:
+        claim = self._labelled("v1", "PersistentVolumeClaim", name)
+        claim["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+        if all(other["metadata"]["name"] != name or other["kind"] != claim["kind"] for other in self.objects):
+            self.objects.append(claim)
+        return claim
+
+    def _claim_for_bind(self, source: str) -> None:
+        if source not in self._bind_claims:
+            portable = _binds.portable_source(source, self._directory)
+            name = self._bind_claims[source] = _unique_name("bind", portable)
+            self._claim(name)["metadata"]["annotations"] = {_binds.BIND_SOURCE: portable}
+
+    def files(self) -> None:
+        """Configs as ConfigMaps, secrets as Secrets. Raises OSError."""
+        for kind, part in (("ConfigMap", "configs"), ("Secret", "secrets")):
+            for key, source in (self._project.get(part) or {}).items():
+                if source.get("external"):
+                    continue
+                self.notes.append(Notes(key, section=part))
+                self.notes[-1].unknown(source, frozenset(("name", "file", "content", "environment", "labels")))
+                held = self._labelled("v1", kind, object_name(key))
+                held |= _data(kind, _contents(source))
+                self.objects.append(held)
+
+    # --- what a service mounts ---
+
+    def mount(self, name: str, service: Document, notes: Notes) -> tuple[list[Document], list[Document]]:
+        """The volumes of a service's pod, and the mounts of its container."""
+        pod = self.of_service(name, service, notes)
+        return [*pod.volumes.values()], pod.mounts
+
+    def of_service(self, name: str, service: Document, notes: Notes) -> PodStorage:
+        """Convert everything that a service mounts."""
+        pod = PodStorage()
+        mounts = {mount["target"]: (owner, mount) for owner, mount in self._mounts(name, service)}
+        for number, (owner, mount) in enumerate(mounts.values()):
+            match mount["type"]:
+                case "volume":
+                    self._volume(pod, owner, number, mount, notes)
+                case "bind":
+                    self._bind(pod, f"{name}-bind-{number}", service, mount, notes)
+                case "tmpfs":
+                    settings = mount.get("tmpfs") or {}
+                    options = [f"size={settings['size']}"] if settings.get("size") else []
+                    options += [f"mode={int(settings['mode']):o}"] if settings.get("mode") else []
+                    _tmpfs(pod, mount["target"], options + ["ro"] * bool(mount.get("read_only")), notes)
+                case "nfs":
+                    pod.add(
+                        f"nfs-{number}",
+                        {"nfs": mount["nfs"]},
+                        mount["target"],
+                        readOnly=mount.get("read_only"),
+                        subPath=(mount.get("volume") or {}).get("subpath"),
+                    )
+                case other:
+                    notes.leave_out(f"volumes of type {other} are not supported", "volumes")
+        if any(source.startswith("container:") for source in service.get("volumes_from") or ()):
+            notes.leave_out("only the volumes of the project's services can be mounted", "volumes_from")
+        for entry in service.get("tmpfs") or ():
+            target, _, text = entry.partition(":")
+            _tmpfs(pod, target, text.replace(",", " ").split(), notes)
+        if service.get("shm_size"):
+            memory = {"medium": "Memory", "sizeLimit": str(int(service["shm_size"]))}
+            pod.add("shm", {"emptyDir": memory}, "/dev/shm")  # noqa: S108 - inside the container
+        for part in ("configs", "secrets"):
+            for used in service.get(part) or ():
+                self._file(pod, part, used, notes)
+        return pod
+
+    def _mounts(self, name: str, service: Document) -> Iterator[tuple[str, Document]]:
+        """The mounts of `volumes_from` and `volumes`, each with the service that declares it."""
+        for entry in service.get("volumes_from") or ():
+            other, _, mode = entry.partition(":")
+            for owner, mount in self._mounts(other, self._project["services"].get(other, {})):
+                if mount["type"] != "tmpfs":
+                    yield owner, mount | ({"read_only": True} if mode == "ro" else {})
+        for mount in service.get("volumes") or ():
+            yield name, mount | (self._driven.get(mount.get("source"), {}) if mount["type"] == "volume" else {})
+
+    def claim_of(self, volume: str) -> str:
+        """The claim of a named volume."""
+        declared = (self._project.get("volumes") or {}).get(volume) or {}
+        return _external_name(declared) or object_name(volume)
+
+    def _volume(self, pod: PodStorage, owner: str, number: int, mount: Document, notes: Notes) -> None:
+        target, settings = mount["target"], mount.get("volume") or {}
+        options = {"readOnly": mount.get("read_only"), "subPath": settings.get("subpath")}
+        service = self._project["services"][owner]
+        if not settings.get("nocopy"):
+            pod.fill.append(target)
+        if source := mount.get("source"):
+            claim = self.claim_of(source)
+            pod.add(object_name(f"volume-{source}"), {"persistentVolumeClaim": {"claimName": claim}}, target, **options)
+        elif _is_global(service) or replicas(service) > 1:
+            pod.add(f"volume-{number}", {"emptyDir": {}}, target, **options)
+            notes.change(
+                f"with several replicas, the anonymous volume {target} is emptied when its pod is replaced", "volumes"
+            )
+        else:  # Docker hands an anonymous volume on to the container that replaces the old one
+            claim = _unique_name(owner, target)
+            disposable = {} if _binds.is_data_path(target) else {_binds.DISPOSABLE: "true"}
+            self._claim(claim)["metadata"]["annotations"] = {
+                _binds.ANONYMOUS: target,
+                _binds.ANONYMOUS_OF: owner,
+            } | disposable
+            pod.add(f"volume-{number}", {"persistentVolumeClaim": {"claimName": claim}}, target, **options)
+
+    def _bind(self, pod: PodStorage, name: str, service: Document, mount: Document, notes: Notes) -> None:
+        source, target, read_only = mount["source"], mount["target"], mount.get("read_only")
+        volume, path = f"bind-{len(pod.mounts)}", Path(source)
+        notes.unknown(mount.get("bind") or {}, frozenset(("create_host_path", "selinux")), "volumes")
+        if path.name == "docker.sock":
+            notes.leave_out(
+                f"{source} is not mounted: no Docker Engine runs these containers, so programs such as "
+                "Traefik, Portainer or Watchtower cannot see them",
+                "volumes",
+            )
+        elif self._local:
+            pod.sources[source] = mount.get("bind", {"create_host_path": False}).get("create_host_path", True)
+            pod.add(volume, {"hostPath": {"path": source}}, target, readOnly=read_only)
+        elif source in self._bind_claims and not _is_global(service):
+            claim = self._bind_claims[source]
+            pod.add(claim, {"persistentVolumeClaim": {"claimName": claim}}, target, readOnly=read_only)
+            copied = "; the existing local files are not copied" if _binds.has_files(path) else ""
+            notes.change(
+                f"nodes cannot access {source} on this machine, so {target} is stored in the claim {claim}{copied}",
+                "volumes",
+            )
+        elif path.is_file() and path.stat().st_size <= MAX_COPIED_FILE_BYTES and os.access(path, os.R_OK):
+            copy = self._labelled("v1", "ConfigMap", object_name(name)) | _data("ConfigMap", path.read_bytes())
+            self.objects.append(copy)
+            mode = {"defaultMode": 0o755} if path.stat().st_mode & 0o100 else {}
+            pod.add(volume, {"configMap": {"name": copy["metadata"]["name"], **mode}}, target, subPath=FILE_KEY)
+            if not read_only:
+                notes.change(
+                    f"nodes cannot access {source} on this machine, so {target} is a read-only copy", "volumes"
+                )
+        else:
+            lost = "" if read_only else f". Data written to {target} is lost with the container"
+            notes.leave_out(
+                f"nodes cannot access {path} on this machine, and only files up to 1 MiB are copied to the cluster; "
+                f"put other files into the image or a named volume{lost}",
+                "volumes",
+            )
+
+    def _file(self, pod: PodStorage, part: str, used: Document, notes: Notes) -> None:
+        key = used["source"]
+        name = _external_name((self._project.get(part) or {}).get(key) or {}) or object_name(key)
+        target = used.get("target") or key
+        if not target.startswith("/"):
+            target = f"/run/secrets/{target}" if part == "secrets" else f"/{target}"
+        if used.get("uid") or used.get("gid"):
+            notes.change(f"{target} belongs to root and is readable by all: uid and gid are not supported", part)
+        readable = 0o444 if used.get("uid") or used.get("gid") else 0
+        mode = {"defaultMode": int(str(used["mode"]), 8) | readable} if used.get("mode") else {}
+        source = (
+            {"secret": {"secretName": name, **mode}} if part == "secrets" else {"configMap": {"name": name, **mode}}
+        )
+        pod.add(f"{part[:-1]}-{len(pod.mounts)}", source, target, subPath=FILE_KEY)
+
+
+def _tmpfs(pod: PodStorage, target: str, options: list[str], notes: Notes) -> None:
+    """A tmpfs. Its emptyDir is for other Kubernetes distributions, which ignore the container options."""
+    supported = [option for option in options if re.fullmatch(TMPFS_OPTION, option)]
+    for option in sorted(set(options) - set(supported)):
+        notes.leave_out(f"the option {option!r} of {target} is not supported", "tmpfs")
+    pod.tmpfs[target] = (*_TMPFS_DEFAULTS, *supported)
+    pod.add(f"tmpfs-{len(pod.mounts)}", {"emptyDir": {"medium": "Memory"}}, target)
+
+
+def _external_name(declared: Document) -> str:
+    """The name of the existing object that an external volume, config or secret stands for; "" for others."""
+    return ".".join(map(object_name, declared["name"].split("."))) if declared.get("external") else ""
+
+
+def _is_global(service: Document) -> bool:
+    """Whether a service runs on every node, so that one node's claim can't serve it."""
+    return str((service.get("deploy") or {}).get("mode", "")).startswith("global")
+
+
+def _unique_name(prefix: str, path: str) -> str:
+    return f"{object_name(f'{prefix}-{object_name(path)}')[:50].rstrip('-')}-{_binds.digest(f'{prefix}:{path}')}"
+
+
+def _contents(source: Document) -> bytes:
+    if "content" in source:
+        return str(source["content"]).encode()
+    if "environment" in source:
+        raise ProjectError(
+            f"a secret or config uses the environment variable {source['environment']}, which is not set"
+        )
+    return Path(source["file"]).read_bytes()
+
+
+def _data(kind: str, data: bytes) -> Document:
+    encoded = base64.b64encode(data).decode()
+    if kind == "Secret":
+        return {"type": "Opaque", "data": {FILE_KEY: encoded}}
+    try:
+        return {"data": {FILE_KEY: data.decode()}}
+    except UnicodeDecodeError:
+        return {"binaryData": {FILE_KEY: encoded}}
+
+
+def object_name(text: str) -> str:
+    """A Compose name as a Kubernetes name: my_data becomes my-data."""
+    name = "".join(letter if letter.isascii() and letter.isalnum() else "-" for letter in text.lower()).strip("-")
+    return name[:63].rstrip("-") or "x"
+
+
+__getattr__ = renamed_names(__name__, SMALL="MAX_COPIED_FILE_BYTES", SIZE="DEFAULT_CLAIM_SIZE", FILE="FILE_KEY")

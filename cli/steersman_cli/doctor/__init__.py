@@ -1,0 +1,1 @@
+"""The checks that `steer doctor` runs against a cluster."""

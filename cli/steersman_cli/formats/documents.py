@@ -1,0 +1,169 @@
+"""Machine-readable output, chosen by `-o`: JSON, YAML, names, templates, custom columns.
+
+What is printed is what kubectl prints, to the letter where scripts read it: the order of fields, what is quoted in
+YAML, a List around several objects, no managedFields in JSON and YAML unless they are asked for.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import msgspec
+import yaml
+
+from steersman import goyaml
+from steersman.texts import read_text
+from steersman_cli.framework.options import F
+from steersman_cli.framework.output import print_rows
+from steersman_cli.framework.session import label_of
+
+Document = dict[str, Any]
+PLAIN: Final = ("json", "name", "yaml")
+# Formats that are followed by = and what to show.
+TEMPLATES: Final = ("custom-columns", "go-template", "jsonpath", "jsonpath-as-json")
+_FROM_FILES: Final = {
+    "custom-columns-file": "custom-columns",
+    "go-template-file": "go-template",
+    "jsonpath-file": "jsonpath",
+    "templatefile": "go-template",
+}
+
+
+class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
+    """The value of `-o`: a plain form's name, or `FORM=TEMPLATE`; a template's file is read at once."""
+
+    name = "form"
+
+    def __init__(self, *others: str) -> None:
+        self.plain = (*PLAIN, *others)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
+        output, _, template = str(value).partition("=")
+        output = "go-template" if output == "template" else output
+        if output in self.plain and not template:
+            return output
+        if output not in (*TEMPLATES, *_FROM_FILES):
+            allowed = ",".join(sorted((*self.plain, *TEMPLATES, *_FROM_FILES)))
+            raise click.ClickException(
+                f'unable to match a printer suitable for the output format "{value}", allowed formats are: {allowed}'
+            )
+        if not template:
+            raise click.ClickException(f"template format specified but no template given: use -o {output}=…")
+        if output in _FROM_FILES:
+            try:
+                template = read_text(Path(template))
+            except OSError as error:
+                raise click.ClickException(f"error reading template {template}, {error.strerror}") from None
+            except ValueError as error:
+                raise click.ClickException(f"error reading template {template}, {error}") from None
+            if output == "custom-columns-file":
+                heads, paths = (line.split() for line in template.splitlines()[:2])
+                template = ",".join(f"{head}:{path}" for head, path in zip(heads, paths, strict=True))
+            output = _FROM_FILES[output]
+        return f"{output}={template}"
+
+
+def output_option(*others: str, help: str = "Output format.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
+    """The option `-o` of a command that shows objects; `others` are forms of its own."""
+    metavar = "|".join((*PLAIN, *others, "jsonpath=…", "custom-columns=…"))
+    return click.option("-o", "--output", type=_OutputFormat(*others), metavar=metavar, help=help)
+
+
+managed_fields_option = click.option(
+    "--show-managed-fields", is_flag=True, help="Keep managedFields when printing objects as JSON or YAML."
+)
+
+
+def print_documents(
+    documents: Iterable[Document], output: str, *, single: bool, managed: bool = False, headers: bool = True
+) -> None:
+    """Print documents in a form of `-o`; unless a `single` one is meant, they are items of a List."""
+    found = list(documents)
+    output, _, template = output.partition("=")
+    if output == "name":
+        for document in found:
+            click.echo(label_of(document["apiVersion"], document["kind"], document["metadata"]["name"]))
+        return
+    if output == "custom-columns":
+        from steersman_cli.formats.columns import table_of  # noqa: PLC0415 - seldom needed
+
+        print_rows(table_of(template, found, headers=headers))
+        return
+    if output in ("json", "yaml") and not managed:
+        found = [without_managers(document) for document in found]
+    whole = found[0] if single and len(found) == 1 else list_of(found)
+    if output == "json":
+        click.echo(msgspec.json.format(msgspec.json.encode(whole, order="sorted"), indent=4))
+    elif output == "yaml":
+        click.echo(yaml_text(whole), nl=False)
+    else:
+        click.echo(_by_template(output, template, whole), nl=False)
+
+
+def list_of(documents: Sequence[Document]) -> Document:
+    """Several objects as one, a v1 List."""
+    return {"apiVersion": "v1", "items": list(documents), "kind": "List", "metadata": {"resourceVersion": ""}}
+
+
+def without_managers(document: Document) -> Document:
+    """The document without managedFields."""
+    metadata = document.get("metadata")
+    if not metadata or "managedFields" not in metadata:
+        return document
+    return {**document, "metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
+
+
+def _by_template(output: str, template: str, document: Document) -> str:
+    if output == "go-template":
+        from steersman_cli.formats.gotemplate import GoTemplate, GoTemplateError  # noqa: PLC0415 - seldom needed
+
+        try:
+            return GoTemplate(template).render(document)
+        except GoTemplateError as error:
+            raise click.ClickException(f'error executing template "{template}": {error}') from None
+    from steersman_cli.formats.jsonpath import JsonPathError, Template  # noqa: PLC0415
+
+    try:
+        parsed = Template(template)
+    except JsonPathError as error:
+        raise click.ClickException(f"error parsing jsonpath {template}, {error}") from None
+    try:
+        if output == "jsonpath":
+            return parsed.render(document)
+        values = msgspec.json.encode(parsed.values(document), order="sorted")
+        return msgspec.json.format(values, indent=4).decode() + "\n"
+    except JsonPathError as error:
+        raise click.ClickException(
+            f'error executing jsonpath "{template}": Error executing template: {error}'
+        ) from None
+
+
+class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
+    """YAML as Go writes it: long strings as blocks, and double quotes around what would be read as something else."""
+
+    def ignore_aliases(self, _data: Any) -> bool:
+        return True
+
+
+def _text(dumper: Any, value: str) -> Any:
+    style = None
+    if "\n" in value:
+        style = "|"
+    elif (
+        not isinstance(goyaml.plain(value), str) or dumper.resolve(yaml.ScalarNode, value, (True, False)) not in _TEXTS
+    ):
+        style = '"'
+    return dumper.represent_scalar(_STRING, value, style=style)
+
+
+_STRING: Final = "tag:yaml.org,2002:str"
+_TEXTS: Final = (_STRING, "tag:yaml.org,2002:yaml")  # the second: characters that are special only at a string's start
+_Dumper.add_representer(str, _text)
+
+
+def yaml_text(document: Any) -> str:
+    """The document as YAML, keys sorted as kubectl sorts them."""
+    return str(yaml.dump(document, Dumper=_Dumper, sort_keys=True, width=2**31 - 1, allow_unicode=True))

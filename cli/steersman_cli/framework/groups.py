@@ -1,0 +1,129 @@
+"""Command groups that import their commands on demand, and that other distributions can extend.
+
+An entry point of the group `steersman.commands` is a command of `steer`, one of `steersman.commands.cluster` a command
+of `steer cluster`. The lab adds its commands so.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from steersman_cli.framework.servers import require_servers
+
+if TYPE_CHECKING:
+    from importlib.metadata import EntryPoints
+
+
+def summary_of(command: click.Command) -> str:
+    """The first sentence of a command's help, which lists of commands show."""
+    paragraph = " ".join((command.short_help or command.help or "").strip().partition("\n\n")[0].split())
+    sentence, full_stop, _ = paragraph.partition(". ")
+    return sentence + full_stop.rstrip()
+
+
+def _with_full_summaries(command: click.Command) -> click.Command:
+    """Set the `short_help` of a command and its loaded subcommands. Without it, click truncates the summary."""
+    command.short_help = summary_of(command)
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            _with_full_summaries(subcommand)
+    return command
+
+
+class LazyGroup(click.Group):
+    """A group that imports the module of a command only when the command is needed.
+
+    Args:
+        modules: command -> module below `steersman_cli.commands`. There it has the command's name with _ for -, and a
+            trailing _ where Python claims the name.
+        aliases: other names of commands.
+        sections: heading -> the commands that help lists under it. The remaining commands are listed last.
+    """
+
+    def __init__(
+        self,
+        *arguments: Any,
+        modules: Mapping[str, str] | None = None,
+        aliases: Mapping[str, str] | None = None,
+        sections: Mapping[str, Collection[str]] | None = None,
+        **options: Any,
+    ) -> None:
+        super().__init__(*arguments, **options)
+        self._modules = modules or {}
+        self._aliases = aliases or {}
+        self.sections = sections or {}
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted({*super().list_commands(ctx), *self._modules})
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        command = self._load(ctx, self._aliases.get(cmd_name, cmd_name))
+        return command and _with_full_summaries(command)
+
+    def _load(self, ctx: click.Context, name: str) -> click.Command | None:
+        if name not in self._modules:
+            return super().get_command(ctx, name)
+        module = import_module(f"steersman_cli.commands.{self._modules[name]}")
+        attribute = name.replace("-", "_")
+        command: click.Command = getattr(module, attribute, None) or getattr(module, f"{attribute}_")
+        return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        commands = {name: self.get_command(ctx, name) for name in self.list_commands(ctx)}
+        summaries = {name: summary_of(command) for name, command in commands.items() if command and not command.hidden}
+        width = max(map(len, summaries), default=0)  # the same in all sections
+        remainder = "Other commands" if self.sections else "Commands"
+        for heading, names in {**self.sections, remainder: list(summaries)}.items():
+            if rows := [(name.ljust(width), summaries.pop(name)) for name in names if name in summaries]:
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
+        if self.get_command(ctx, args[0]) is None:
+            where = "" if ctx.parent else f' for "{ctx.info_name}"'
+            raise click.UsageError(f'unknown command "{args[0]}"{where}', ctx)
+        return super().resolve_command(ctx, args)
+
+
+class ExtensibleGroup(LazyGroup):
+    """A group with commands of its own and those of an entry-point group.
+
+    `server_commands` names the commands that the full installation adds, so that the client alone can point to it.
+    """
+
+    def __init__(self, *arguments: Any, extensions: str, server_commands: Collection[str] = (), **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.extensions = extensions
+        self.server_commands = server_commands
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
+        if args[0] in self.server_commands and self.get_command(ctx, args[0]) is None:
+            require_servers(f"{ctx.command_path} {args[0]}")
+        return super().resolve_command(ctx, args)
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted({*super().list_commands(ctx), *self.added()})
+
+    def added(self) -> set[str]:
+        """The names of the commands that others add."""
+        return {point.name for point in _entry_points(self.extensions)}
+
+    def _load(self, ctx: click.Context, name: str) -> click.Command | None:
+        own = super()._load(ctx, name)
+        if own is not None:
+            return own
+        for point in _entry_points(self.extensions):
+            if point.name == name:
+                command: click.Command = point.load()
+                return command
+        return None
+
+
+def _entry_points(group: str) -> EntryPoints:
+    from importlib.metadata import entry_points  # noqa: PLC0415 - most commands need none, and it takes long to import
+
+    return entry_points(group=group)

@@ -1,0 +1,179 @@
+"""Reads the manifests of `-f` from files, directories, URLs and standard input."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.manifests import flattened, parsed_text
+from steersman.texts import SIZE_LIMIT, decoded, read_text
+from steersman_cli.framework.output import print_warnings
+from steersman_cli.framework.session import Session, Target
+
+SUFFIXES: Final = (".yaml", ".yml", ".json")
+URL_TIMEOUT_S: Final = 30.0  # for a server to answer
+INSTALL_CRDS_HINT: Final = "\nensure CRDs are installed first"
+files_option = click.option(
+    "-f",
+    "--filename",
+    "files",
+    multiple=True,
+    metavar="PATH",
+    help="Manifest file, directory, URL, or - for standard input.",
+)
+recursive_option = click.option(
+    "-R", "--recursive", is_flag=True, help="Process the directory given with -f recursively."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Manifest:
+    """One object, and the file it came from: "STDIN" for standard input."""
+
+    document: dict[str, Any]
+    source: str
+
+    @property
+    def name(self) -> str:
+        return str((self.document.get("metadata") or {}).get("name") or "")
+
+
+def read_manifests(files: Sequence[str], *, recursive: bool = False) -> list[Manifest]:
+    """The objects of files, directories (their manifests in name order), URLs and standard input ("-").
+
+    Raises:
+        click.ClickException: a path is missing, cannot be read, has no manifests, or is not YAML; the message names it.
+    """
+    if not files:
+        raise click.ClickException("must specify -f: a FILE, a DIRECTORY, a URL, or - for standard input")
+    found = [manifest for name in files for manifest in _read_source(name, recursive=recursive)]
+    if not found:
+        raise click.ClickException(f"no objects passed to {click.get_current_context().command.name}")
+    return found
+
+
+def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
+    if name == "-":
+        yield from parse_manifests("STDIN", _decoded("STDIN", sys.stdin.buffer.read(SIZE_LIMIT + 1)))
+        return
+    if name.startswith(("http://", "https://")):
+        yield from parse_manifests(name, _fetched(name))
+        return
+    path = Path(name)
+    if not path.exists():
+        raise click.ClickException(f'the path "{name}" does not exist')
+    paths = [path]
+    if path.is_dir():
+        paths = sorted(
+            p for p in (path.rglob("*") if recursive else path.iterdir()) if p.suffix in SUFFIXES and p.is_file()
+        )
+        if not paths:
+            raise click.ClickException(f"error reading [{name}]: recognized file extensions are [{' '.join(SUFFIXES)}]")
+    for each in paths:
+        with _naming_source(str(each)):
+            text = read_text(each)
+        yield from parse_manifests(str(each), text)
+
+
+def _fetched(url: str) -> str:
+    from http.client import HTTPException  # noqa: PLC0415 - they take long to load, and few need them
+    from urllib.error import HTTPError  # noqa: PLC0415
+    from urllib.request import urlopen  # noqa: PLC0415
+
+    try:
+        with urlopen(url, timeout=URL_TIMEOUT_S) as answer:  # noqa: S310 - http and https alone come here
+            return _decoded(url, answer.read(SIZE_LIMIT + 1))
+    except HTTPError as error:
+        raise click.ClickException(
+            f'unable to read URL "{url}", server reported {error.code} {error.reason}, status code={error.code}'
+        ) from error
+    except (OSError, HTTPException) as error:
+        raise click.ClickException(f'unable to read URL "{url}": {getattr(error, "reason", error)}') from error
+
+
+@contextmanager
+def _naming_source(source: str) -> Iterator[None]:
+    """Add the source's name to errors about its text."""
+    try:
+        yield
+    except OSError as error:
+        raise click.ClickException(f"error reading {source}: {error.strerror}") from error
+    except ValueError as error:
+        raise click.ClickException(f"error parsing {source}: {error}") from error
+
+
+def _decoded(source: str, data: bytes) -> str:
+    with _naming_source(source):
+        return decoded(data)
+
+
+def parse_manifests(source: str, text: str) -> Iterable[Manifest]:
+    """The objects in a manifest's text. Raises click.ClickException."""
+    repeated: list[str] = []
+    with _naming_source(source):
+        found = flattened(parsed_text(text, repeated))
+    print_warnings(f"{source}: {one}" for one in repeated)
+    for document in found:
+        for field in ("kind", "apiVersion"):
+            if not isinstance(document.get(field), str):
+                raise click.ClickException(f"error validating {source}: {field} not set")
+        _check_metadata(source, document)
+    return [Manifest(document, source) for document in found]
+
+
+def _check_metadata(source: str, document: dict[str, Any]) -> None:
+    """Refuse metadata in which no name or labels can be looked up. Raises click.ClickException."""
+    metadata = document.get("metadata")
+    parts = {"metadata": metadata}
+    if isinstance(metadata, dict):
+        parts |= {f"metadata.{name}": metadata.get(name) for name in ("labels", "annotations")}
+    for path, value in parts.items():
+        if value is not None and not isinstance(value, dict):
+            raise click.ClickException(
+                f"error validating {source}: {path} of this {document['kind']} must be a mapping, with lines like "
+                f"`{'name: web' if path == 'metadata' else 'app: web'}` below it, not {json.dumps(value)}"
+            )
+
+
+async def targets_of(session: Session, client: AsyncClient, found: Iterable[Manifest]) -> list[tuple[Target, str]]:
+    """The stored objects that manifests refer to, each with its namespace.
+
+    Raises:
+        click.ClickException: the cluster has no such kind.
+    """
+    meant = []
+    for manifest in found:
+        kind, version = manifest.document["kind"], manifest.document["apiVersion"]
+        spelt = ""
+        stated = (manifest.document.get("metadata") or {}).get("namespace", "")
+        for info in await session.kinds(client):
+            if (info.kind, info.api_version) == (kind, version):
+                namespace = (stated or session.namespace) if info.namespaced else ""
+                meant.append((Target(info, (manifest.name,)), namespace))
+                break
+            if (info.kind.lower(), info.api_version) == (kind.lower(), version):
+                spelt = f": did you mean {info.kind}?"
+        else:
+            raise click.ClickException(
+                f'resource mapping not found for name: "{manifest.name}" namespace: "{stated}" from "{manifest.source}": '
+                f'no matches for kind "{kind}" in version "{version}"{spelt or INSTALL_CRDS_HINT}'
+            )
+    return meant
+
+
+def check_namespace(session: Session, document: dict[str, Any]) -> None:
+    """Refuse an object of another namespace than the command line's. Raises click.ClickException."""
+    stated = (document.get("metadata") or {}).get("namespace")
+    if stated and session.explicit_namespace and session.namespace != stated:
+        raise click.ClickException(
+            f'the namespace from the provided object "{stated}" does not match the namespace "{session.namespace}". '
+            f"You must pass '--namespace={stated}' to perform this operation."
+        )

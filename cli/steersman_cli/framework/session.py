@@ -1,0 +1,181 @@
+"""The state that commands share (cluster, namespace, client), and the resolution of resource names."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from steersman import config as configuration
+from steersman.client import AsyncClient
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.framework.onechange import CommandTransport
+
+R = TypeVar("R")
+FIELD_MANAGER = "steer"  # the default field manager of commands
+# For a first connection: a leader that fails is replaced well within it, and users should not wait longer by default.
+CONNECT_TIMEOUT_S = 5.0
+
+
+@dataclass(slots=True)
+class Session:
+    """One invocation: global options, and the kinds that the cluster serves once they were asked for."""
+
+    cluster: str = ""
+    namespace: str = ""
+    config: Path | None = None
+    timeout: float = 30.0
+    acting: tuple[tuple[str, str], ...] = ()  # metadata for impersonation
+    explicit_namespace: bool = field(init=False)  # whether the command line names it
+    _kinds: list[pb.KindInfo] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.explicit_namespace = bool(self.namespace)
+
+    def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
+        """Run `work` with a connected client. Raises ConfigError and ApiError, which `main` shows."""
+
+        async def with_client() -> R:
+            async with self.connect() as client:
+                return await work(client)
+
+        return asyncio.run(with_client())
+
+    def connect(self) -> AsyncClient:
+        """A new client, whose writes are recorded as one change. Raises ConfigError."""
+        cluster = configuration.load(self.config, self.cluster)
+        self.namespace = self.namespace or cluster.namespace
+        transport = CommandTransport.from_config(
+            cluster, metadata=self.acting, limit_s=self.timeout, patience_s=CONNECT_TIMEOUT_S
+        )
+        return AsyncClient(transport, namespace=self.namespace, field_manager=FIELD_MANAGER)
+
+    async def kinds(self, client: AsyncClient) -> list[pb.KindInfo]:
+        """The served kinds, asked for once."""
+        if not self._kinds:
+            self._kinds = list(await client.kinds(timeout=self.timeout))
+        return self._kinds
+
+    async def kind(self, client: AsyncClient, name: str, api_version: str = "") -> pb.KindInfo:
+        """The kind that a user means by plural, singular, short name or Kind, each also as NAME.GROUP and
+        NAME.VERSION.GROUP; of one version where it is given.
+
+        Raises:
+            click.ClickException: there is none.
+        """
+        wanted, _, rest = name.lower().partition(".")
+        version, _, versioned_group = rest.partition(".")
+        for info in await self.kinds(client):
+            group, _, its_version = info.api_version.rpartition("/")
+            if wanted not in {info.plural, info.singular, info.kind.lower(), *info.short_names}:
+                continue
+            if api_version and info.api_version != api_version:
+                continue
+            if not rest or rest == group or group.startswith(f"{rest}."):
+                return info
+            if version == its_version and versioned_group in (group, ""):
+                return info
+        of_version = f" in {api_version}" if api_version else ""
+        raise click.ClickException(f'the server doesn\'t have a resource type "{name}"{of_version}')
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A resource type and the selected names. No names means all objects of the type."""
+
+    info: pb.KindInfo
+    names: tuple[str, ...] = ()
+
+    @property
+    def type(self) -> pb.Type:
+        return pb.Type(api_version=self.info.api_version, kind=self.info.kind)
+
+    @property
+    def key(self) -> str:
+        """`api_version/Kind`, as the client's string kinds are written."""
+        return f"{self.info.api_version}/{self.info.kind}"
+
+    @property
+    def resource(self) -> str:
+        """`deployments.apps`, `pods`."""
+        return qualified(self.info.plural, self.info.api_version)
+
+
+def default_kubeconfig() -> Path:
+    """The kubeconfig that `--context` refers to. Raises click.UsageError if there is none."""
+    files = os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")
+    if not any(Path(file).is_file() for file in files.split(os.pathsep)):
+        raise click.UsageError(f"--context needs a kubeconfig, but {files} does not exist. Did you mean --cluster?")
+    return Path(files)
+
+
+def qualified(name: str, api_version: str) -> str:
+    """A resource or kind name with its group, as kubectl prints it."""
+    group = api_version.rpartition("/")[0]
+    return f"{name}.{group}" if group else name
+
+
+def label_of(api_version: str, kind: str, name: str) -> str:
+    """`deployment.apps/web`, `pod/web-1`."""
+    return f"{qualified(kind.lower(), api_version)}/{name}"
+
+
+async def targets(session: Session, client: AsyncClient, words: Sequence[str]) -> list[Target]:
+    """Read `pods`, `pods a b`, `pod/a deploy/b`, `pods,services`, `all` as kubectl does.
+
+    Raises:
+        click.UsageError: no type is named, or the forms are mixed.
+    """
+    if not words:
+        raise click.UsageError(
+            f'You must specify the type of resource to get. Use "{program()} api-resources" for a complete list of '
+            f"supported resources."
+        )
+    if any("/" in word for word in words):
+        if not all("/" in word for word in words):
+            raise click.ClickException(
+                "there is no need to specify a resource type as a separate argument when passing arguments in resource/name form "
+                f"(e.g. '{program()} get resource/<resource_name>' instead of '{program()} get resource resource/<resource_name>'"
+            )
+        found = []
+        for word in words:
+            kind, _, name = word.partition("/")
+            if not kind or not name or "/" in name:
+                raise click.ClickException("arguments in resource/name form must have a single resource and name")
+            found.append(Target(await session.kind(client, kind), (name,)))
+        return found
+    names = tuple(words[1:])
+    result = []
+    for word in filter(None, words[0].split(",")):
+        if word == "all":
+            result += [Target(info, names) for info in await session.kinds(client) if "all" in info.categories]
+        else:
+            result.append(Target(await session.kind(client, word), names))
+    return result
+
+
+def program() -> str:
+    """The name by which this program was called."""
+    context = click.get_current_context(silent=True)
+    return (context and context.find_root().info_name) or "steer"
+
+
+def namespace_for(info: pb.KindInfo, session: Session, *, everywhere: bool = False) -> str:
+    return "" if everywhere or not info.namespaced else session.namespace
+
+
+async def single_target(session: Session, client: AsyncClient, words: Sequence[str]) -> tuple[Target, str]:
+    """Exactly one object: `deploy/web` or `deploy web`."""
+    found = await targets(session, client, words)
+    names = [(target, name) for target in found for name in target.names]
+    if len(names) != 1:
+        raise click.UsageError("specify exactly one object, such as `deploy/web` or `deploy web`")
+    return names[0]
+
+
+Document = dict[str, Any]

@@ -1,0 +1,1 @@
+"""Builds images, and copies them between archives and registries."""

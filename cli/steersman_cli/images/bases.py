@@ -1,0 +1,144 @@
+"""Decides which of a build's base images come from the cluster.
+
+A stand-in does not hide the public image. It is used only if the public registry cannot be resolved or reached, or if
+STEERSMAN_OFFLINE is set. Only the images that the Dockerfile names are looked at, so other builds contact no registry here.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from steersman.errors import ApiError
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.dockerfile.parser import Stage
+from steersman_cli.images.dockerfile.parser import parse as parse_dockerfile
+from steersman_cli.images.dockerfile.request import Request
+from steersman_cli.images.dockerfile.variables import Evaluator
+from steersman_cli.images.stored import stored_manifests
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.hosts import user_hosts
+from steersman_common.images.manifests import Manifest
+from steersman_common.images.platforms import Platform
+from steersman_common.images.reference import ImageNameError, Reference, parse
+from steersman_common.images.remote import RemoteImage
+
+
+class StandIn(NamedTuple):
+    """A base image for which the cluster has a stand-in.
+
+    Attributes:
+        used: the build takes the stand-in, not the public image.
+        why: the failure that made it necessary; empty when offline.
+    """
+
+    name: Reference
+    used: bool
+    why: str = ""
+
+    def warn(self) -> None:
+        """Tell the user if the stand-in replaces an image that could not be reached."""
+        if self.why:
+            text = f"Warning: using the cluster's stand-in for {self.name.familiar}, not the real image: {self.why}"
+            print(text, file=sys.stderr)
+
+
+def base_images(dockerfile: str, build_args: Mapping[str, str], platform: Platform | None = None) -> set[Reference]:
+    """The images that a Dockerfile names. Raises ValueError."""
+    evaluator = Evaluator(parse_dockerfile(dockerfile), build_args, platform or Platform.local())
+    return set(_parsed(evaluator.images(evaluator.dockerfile.stages)))
+
+
+def named_by(context: str, options: Sequence[str]) -> set[Reference] | None:
+    """The base images of a build with buildah's `options`; None if they are unknown, as for a remote Dockerfile."""
+    request = Request(context, options)
+    with suppress(OSError, ValueError):
+        if file := request.dockerfile:
+            return base_images(
+                file.read_text(encoding="utf-8-sig", errors="replace"), request.arguments, request.platform
+            )
+    return None
+
+
+def check_platforms(registry: ClusterRegistry, evaluator: Evaluator, stages: Iterable[Stage]) -> None:
+    """Refuse a base image in the cluster that lacks the platform of its stage. Raises ValueError, ApiError.
+
+    Buildah would use the image anyway, and label the result with the requested platform.
+    """
+    for stage in stages:
+        platform = evaluator.platform(stage)
+        if platform == Platform.local() or evaluator.parent(stage):
+            continue
+        for name in in_cluster(registry, _parsed([evaluator.base(stage)]), warn=False):
+            offered = _platforms_of(registry, name)
+            if not set(offered) & set(platform.runs()):
+                raise ValueError(
+                    f"line {stage.start.lines.start + 1}: the cluster has {name.familiar} only for "
+                    f"{', '.join(map(str, offered))}: build it for {platform}, or run `steer image pull "
+                    f"{name.familiar} --platform {platform}`"
+                )
+
+
+def _platforms_of(registry: ClusterRegistry, name: Reference) -> list[Platform]:
+    platforms = []
+    for manifest in stored_manifests(registry, name):
+        if not manifest.is_index:
+            with registry.blob(name, manifest.document["config"]["digest"]) as config:
+                platforms.append(Platform.of(json.load(config)))
+    return [platform for platform in platforms if platform.os != "unknown"]  # attestations
+
+
+def in_cluster(registry: ClusterRegistry, names: Iterable[Reference], *, warn: bool = True) -> list[Reference]:
+    """Those of some base images that a build takes from the cluster. Raises ApiError."""
+    held = []
+    for name in sorted(names, key=str):
+        try:
+            registry.manifest(name)
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+        else:
+            held.append(name)
+    for stand_in in stand_ins(registry, held):
+        if warn:
+            stand_in.warn()
+        if not stand_in.used:
+            held.remove(stand_in.name)
+    return held
+
+
+def offline() -> bool:
+    return os.environ.get("STEERSMAN_OFFLINE", "").lower() not in ("", "0", "false", "no", "off")
+
+
+def stand_ins(registry: ClusterRegistry, names: Iterable[Reference]) -> list[StandIn]:
+    """Those of some of the cluster's images that are stand-ins, and whether to use each. Raises ApiError."""
+    failures: dict[str, str] = {}  # by registry, which is asked once
+    decisions = []
+    for name in names:
+        if Manifest(*registry.manifest(name)).is_stand_in:
+            if not offline() and name.domain not in failures:
+                failures[name.domain] = _why_unreachable(name)
+            why = failures.get(name.domain, "")
+            decisions.append(StandIn(name, offline() or bool(why), why))
+    return decisions
+
+
+def _why_unreachable(name: Reference) -> str:
+    try:
+        with RemoteImage.of(name, user_hosts(), impatient=True) as remote:
+            remote.resolve(name.target)
+    except RegistryError as error:
+        if error.unreachable:
+            return str(error)
+    return ""
+
+
+def _parsed(names: Iterable[str]) -> Iterator[Reference]:
+    for name in names:
+        with suppress(ImageNameError):
+            yield parse(name)

@@ -1,0 +1,127 @@
+"""Builds images with Docker's BuildKit.
+
+Docker's daemon may run on another machine, and does not trust the cluster's CA. Images therefore travel as archives. A
+base image from the cluster is loaded under a private name, so that it replaces none of the user's images.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import subprocess
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import IO, Any
+
+from steersman.config import ClusterConfig
+from steersman.errors import ApiError
+from steersman_cli.images import archives, bases, stored, transfer
+from steersman_cli.images.buildah import BuildError
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.dockerfile.request import Request
+from steersman_common.images import manifests as image_manifests
+from steersman_common.images import platforms
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.platforms import Platform
+from steersman_common.images.reference import Reference, parse
+
+BASES = "steersman.invalid/base"  # a domain that never resolves
+
+
+class Docker:
+    """Runs `docker` for one cluster."""
+
+    def __init__(self, cluster: ClusterConfig, say: Callable[[str], None]) -> None:
+        self._cluster = cluster
+        self._say = say
+
+    def build(
+        self,
+        context: str,
+        names: Sequence[Reference],
+        options: Sequence[str],
+        variables: Mapping[str, str] | None = None,
+    ) -> None:
+        """Build with buildah's `options`. Raises BuildError."""
+        request = Request(context, options)
+        named = bases.named_by(context, options) or set()
+        words = [word for word in options if word != "--pull-always"]
+        try:
+            with ClusterRegistry.of(self._cluster) as registry:
+                in_cluster = bases.in_cluster(registry, named)
+                for name in in_cluster:
+                    words += self._base_options(registry, name, request.platform)
+        except ApiError as error:
+            raise BuildError(f"cannot ask the cluster's registry for base images: {error}") from None
+        if "--pull-always" in options and not in_cluster:
+            words.append("--pull")
+        elif "--pull-always" in options:  # --pull would look for the private names, too
+            for name in named.difference(in_cluster):
+                _run("pull", "--quiet", str(name))
+        tags = [word for name in names for word in ("--tag", str(name))]
+        # Unlike `docker buildx build`, this uses the daemon's own builder, which sees the loaded images.
+        _run("build", "--load", *tags, *words, context, variables={**(variables or {}), "DOCKER_BUILDKIT": "1"})
+
+    def _base_options(self, registry: ClusterRegistry, name: Reference, target: Platform) -> list[str]:
+        """Load an image of the cluster. Returns the options that make the build use it."""
+        manifests = {manifest.digest: manifest for manifest in stored.stored_manifests(registry, name)}
+        top = list(manifests.values())[-1]
+        key = name.familiar.removesuffix(":latest")
+        options: list[str] = []
+        for platform in dict.fromkeys((target, Platform.local())):  # the second is for FROM --platform=$BUILDPLATFORM
+            with suppress(RegistryError):
+                manifest = platforms.select(top, platform, manifests.get)[-1]
+                private = parse(f"{BASES}:{manifest.digest.partition(':')[2][:32]}")
+                if not self._inspect(private):
+                    _load(registry, name, manifest, private)
+                options += [
+                    "--build-context",
+                    f"{key}{f'::{platform}' if top.is_index else ''}=docker-image://{private}",
+                ]
+        return options
+
+    def push_to_cluster(self, name: Reference) -> None:
+        """Load an image of Docker into the cluster. Raises BuildError, ApiError."""
+        with tempfile.TemporaryFile() as file:
+            _run("save", str(name), stdout=file)
+            file.seek(0)
+            with archives.opened(file) as archive, ClusterRegistry.of(self._cluster) as registry:
+                transfer.load(archive, registry, [name], self._say)
+
+    def config_of(self, name: Reference) -> dict[str, Any]:
+        return dict(self._inspect(name).get("Config") or {})
+
+    def remove(self, name: Reference) -> None:
+        _run("rmi", str(name))
+
+    @staticmethod
+    def _inspect(name: Reference) -> dict[str, Any]:
+        done = subprocess.run(("docker", "image", "inspect", str(name)), capture_output=True, check=False)
+        return dict(json.loads(done.stdout)[0]) if done.returncode == 0 else {}
+
+
+def _load(registry: ClusterRegistry, name: Reference, manifest: image_manifests.Manifest, private: Reference) -> None:
+    with tempfile.TemporaryFile() as file:
+        writer = archives.ArchiveWriter(file)
+        writer.add(manifest.digest, len(manifest.data), io.BytesIO(manifest.data))
+        for part in image_manifests.parts_of(manifest.document):
+            with registry.blob(name, part["digest"]) as content:
+                writer.add(part["digest"], part["size"], content)
+        writer.name(private, manifest.media_type, manifest.digest, len(manifest.data), manifest.document)
+        writer.finish()
+        file.seek(0)
+        _run("load", "--quiet", stdin=file)
+
+
+def _run(
+    *words: str,
+    variables: Mapping[str, str] | None = None,
+    stdin: IO[bytes] | None = None,
+    stdout: IO[bytes] | int = subprocess.DEVNULL,
+) -> None:
+    environment = {**os.environ, **(variables or {})}
+    done = subprocess.run(("docker", *words), check=False, env=environment, stdin=stdin, stdout=stdout)
+    if done.returncode:
+        raise BuildError(f"docker {words[0]} failed with exit code {done.returncode}: see above")

@@ -1,0 +1,121 @@
+"""The files that rewritten instructions copy: parts of the build context, here-documents and downloads.
+
+They go into a second build context, so the user's directory is never changed.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import shutil
+import urllib.request
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from email.utils import parsedate_to_datetime
+from pathlib import Path
+
+from steersman_cli.images.ignore import Patterns
+
+DOWNLOAD_TIMEOUT_S = 60  # for each read, not for the whole file
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """A build context on this machine, and the patterns of its .dockerignore."""
+
+    root: Path
+    ignored: Patterns
+
+    def copy(self, sources: Sequence[str], to: Path, *, parents: bool, excluded: Patterns) -> None:
+        """Do what COPY does, with `--parents` and `--exclude`, into a new directory. Raises OSError, ValueError."""
+        _make_directory(to)
+        for source in sources:
+            pivot = _normalized(source.partition("/./")[0]) if "/./" in source else ""
+            matches = self.matches(source)
+            if not matches and not any(character in source for character in "*?["):
+                raise ValueError(f"{source} is not in the build context, or .dockerignore excludes it")
+            for match in matches:
+                depth = len(Path(pivot).parts) if parents else len(match.parts) - (not (self.root / match).is_dir())
+                for path in self._tree(match):
+                    relative = Path(*path.parts[depth:])
+                    if relative.parts and not excluded.match(relative.as_posix()):
+                        self._copy_entry(path, to, relative, follow=path == match and not parents)
+
+    def matches(self, source: str) -> list[Path]:
+        """The paths that a source names. As in Docker, neither `..` nor a link leads out of the context."""
+        pattern = _normalized(source).replace("[^", "[!")
+        paths = sorted(self.root.glob(pattern)) if pattern else [self.root]
+        inside = (path.relative_to(self.root) for path in paths if path.resolve().is_relative_to(self.root))
+        return [path for path in inside if any(self._tree(path))]
+
+    def fingerprint(self, source: str) -> str:
+        """A digest that changes when a file under `source` is changed, added or removed."""
+        digest = hashlib.sha256()
+        for path in (path for match in self.matches(source) for path in self._tree(match)):
+            digest.update(os.fsencode(path) + b"%d" % (self.root / path).lstat().st_mode)
+            if (self.root / path).is_symlink():
+                digest.update(os.fsencode((self.root / path).readlink()))
+            elif (self.root / path).is_file():
+                digest.update(_digest_of(self.root / path, "sha256").encode())
+        return digest.hexdigest()[:16]
+
+    def _tree(self, path: Path, *, top: bool = True) -> Iterator[Path]:
+        """A path and everything below it that is not ignored."""
+        name, full = path.as_posix(), self.root / path
+        if not path.parts or not self.ignored.match(name):
+            yield path
+        if full.is_dir() and (top or not full.is_symlink()) and not (path.parts and self.ignored.match_all_below(name)):
+            for child in sorted(full.iterdir()):
+                yield from self._tree(path / child.name, top=False)
+
+    def _copy_entry(self, path: Path, to: Path, relative: Path, *, follow: bool) -> None:
+        source, target = self.root / path, to / relative
+        if any((to / parent).is_symlink() for parent in relative.parents):
+            return  # the link has been copied, and writing through it could leave the directory
+        for original, copy in reversed(list(zip(path.parents, relative.parents, strict=False))[:-1]):
+            _make_directory(to / copy, like=self.root / original)
+        if source.is_dir() and not source.is_symlink():
+            _make_directory(target, like=source)
+        elif source.is_symlink() or source.is_file():
+            target.unlink(missing_ok=True)
+            shutil.copy2(source, target, follow_symlinks=follow)
+
+
+def _normalized(source: str) -> str:
+    return posixpath.normpath(f"/{source}").lstrip("/")
+
+
+def _make_directory(directory: Path, like: Path | None = None) -> None:
+    directory.mkdir(parents=True, exist_ok=True)
+    directory.chmod(like.stat().st_mode | 0o700 if like else 0o755)
+
+
+def _digest_of(file: Path, algorithm: str) -> str:
+    with file.open("rb") as content:
+        return hashlib.file_digest(content, algorithm).hexdigest()
+
+
+def write(file: Path, content: str, mode: int) -> None:
+    _make_directory(file.parent)
+    file.write_bytes(content.encode(errors="surrogateescape"))
+    file.chmod(mode)
+
+
+def download(url: str, checksum: str, file: Path) -> None:
+    """Do what `ADD --checksum` does. Raises ValueError."""
+    algorithm, _, expected = checksum.partition(":")
+    if algorithm not in ("sha256", "sha384", "sha512") or not url.startswith(("http://", "https://")):
+        raise ValueError("--checksum needs a digest such as sha256:HEX, and one HTTP or HTTPS source")
+    _make_directory(file.parent)
+    try:
+        with urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT_S) as response, file.open("wb") as content:  # noqa: S310
+            shutil.copyfileobj(response, content)
+            modified = response.headers["Last-Modified"]
+    except OSError as error:
+        raise ValueError(f"cannot download {url}: {error}") from None
+    if (actual := _digest_of(file, algorithm)) != expected:
+        raise ValueError(f"digest mismatch: {url} has {algorithm}:{actual}, not {checksum}")
+    file.chmod(0o600)
+    seconds = parsedate_to_datetime(modified).timestamp() if modified else 0
+    os.utime(file, (seconds, seconds))

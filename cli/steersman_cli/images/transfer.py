@@ -1,0 +1,105 @@
+"""Copies images between archives and the cluster's registry."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+from collections.abc import Callable, Iterable, Sequence
+from typing import IO, Any
+
+from steersman.deprecation import renamed_names
+from steersman_cli.images import stored
+from steersman_cli.images.archives import (
+    INDEXES,  # noqa: F401 - a released name of this module
+    Archive,
+    ArchiveError,
+    ArchiveWriter,
+    Image,
+)
+from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_common.images import errors, platforms
+from steersman_common.images import manifests as image_manifests
+from steersman_common.images.reference import Reference
+
+Progress = Callable[[str], None]
+
+
+def load(archive: Archive, registry: ClusterRegistry, names: Sequence[Reference], say: Progress) -> list[Reference]:
+    """Put the images of a file into the registry, under `names` if some are given; return their names there.
+
+    Raises ArchiveError, ApiError.
+    """
+    images = archive.images()
+    if names and len(images) != 1:
+        raise ArchiveError(f"it contains {len(images)} images, so one name cannot be given: omit --tag")
+    loaded = []
+    for image in images:
+        found = names or image.names
+        if not found:
+            raise ArchiveError("its image has no name: specify one with --tag NAME")
+        for name in found:
+            _load_one(archive, image, name, registry, say)
+            loaded.append(name)
+    return loaded
+
+
+def _load_one(archive: Archive, image: Image, name: Reference, registry: ClusterRegistry, say: Progress) -> None:
+    for number, blob in enumerate(image.blobs, 1):
+        if not registry.has_blob(name, blob.digest):
+            say(f"{name.familiar}: blob {number} of {len(image.blobs)}, {_mb(blob.size)}")
+            registry.put_blob(name, blob.digest, blob.size, archive.pieces(blob))
+    for media_type, data in image.manifests[:-1]:
+        registry.put_manifest(name, media_type, data, _digest(data))
+    media_type, data = image.manifests[-1]
+    registry.put_manifest(name, media_type, data, image_manifests.stored_tag(name))
+
+
+def save(registry: ClusterRegistry, names: Iterable[Reference], out: IO[bytes], say: Progress) -> None:
+    """Write images of the registry to an archive. Raises ApiError."""
+    writer = ArchiveWriter(out)
+    try:
+        _write_images(registry, names, writer, say)
+    except BaseException:
+        writer.abandon()
+        raise
+
+
+def _write_images(registry: ClusterRegistry, names: Iterable[Reference], writer: ArchiveWriter, say: Progress) -> None:
+    for name in names:
+        manifests = stored.stored_manifests(registry, name)
+        top = manifests[-1]
+        say(f"{name.familiar}: {top.digest}")
+        for manifest in manifests:
+            writer.add(manifest.digest, len(manifest.data), io.BytesIO(manifest.data))
+            for part in image_manifests.parts_of(manifest.document):
+                if not writer.has(part["digest"]):
+                    with registry.blob(name, part["digest"]) as content:
+                        writer.add(part["digest"], part["size"], content)
+        writer.name(name, top.media_type, top.digest, len(top.data), _single_platform(manifests))
+    writer.finish()
+
+
+def _single_platform(manifests: Sequence[image_manifests.Manifest]) -> dict[str, Any]:
+    """The manifest for readers that know no index: this machine's platform if the image has it, otherwise its first."""
+    by_digest = {manifest.digest: manifest for manifest in manifests}
+    try:
+        return platforms.select(manifests[-1], platforms.Platform.local(), by_digest.get)[-1].document
+    except errors.RegistryError:
+        return manifests[0].document
+
+
+def tag(registry: ClusterRegistry, source: Reference, name: Reference) -> None:
+    """Give an image one more name. Raises ApiError."""
+    media_type, _, data = registry.manifest(source)
+    registry.put_manifest(name, media_type, data)
+
+
+def _digest(data: bytes) -> str:
+    return f"sha256:{hashlib.sha256(data).hexdigest()}"
+
+
+def _mb(size: int) -> str:
+    return f"{size / 1e6:.1f} MB"
+
+
+__getattr__ = renamed_names(__name__, Registry="ClusterRegistry")

@@ -1,0 +1,243 @@
+"""`steer`: Steersman's command line.
+
+Commands live in modules that are imported when they are called, so that `steer` itself starts quickly; other
+distributions add theirs (`groups.py`).
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+from pathlib import Path
+
+import click
+
+from steersman_cli.framework.arguments import reorder_arguments
+from steersman_cli.framework.durations import seconds_of
+from steersman_cli.framework.groups import ExtensibleGroup
+from steersman_cli.framework.session import Session, default_kubeconfig
+
+# command -> its module
+COMMANDS = {
+    "annotate": "objects.label",
+    "api-resources": "objects.discovery",
+    "api-versions": "objects.discovery",
+    "apply": "objects.apply",
+    "attach": "containers.attach",
+    "auth": "access.auth",
+    "autoscale": "workloads.autoscale",
+    "backup": "admin.backup",
+    "certificate": "access.certificates",
+    "cluster": "admin.cluster",
+    "cluster-info": "objects.discovery",
+    "completion": "completion",
+    "compose": "apps.compose",
+    "config": "access.config",
+    "cordon": "admin.drain",
+    "cp": "containers.cp",
+    "create": "objects.create",
+    "debug": "containers.debug",
+    "delete": "objects.delete",
+    "describe": "objects.describe",
+    "diff": "insight.diff",
+    "doctor": "admin.doctor",
+    "drain": "admin.drain",
+    "edit": "objects.edit",
+    "events": "objects.events",
+    "exec": "containers.exec",
+    "explain": "objects.explain",
+    "expose": "workloads.expose",
+    "get": "objects.get",
+    "history": "insight.diff",
+    "image": "apps.image",
+    "ingress": "apps.ingress",
+    "kubeconfig": "access.kubeconfig",
+    "label": "objects.label",
+    "logs": "containers.logs",
+    "package": "apps.package",
+    "patch": "objects.patch",
+    "policy": "insight.policy",
+    "port-forward": "containers.portforward",
+    "replace": "objects.apply",
+    "replay": "insight.replay",
+    "report": "insight.report",
+    "rollout": "workloads.rollout",
+    "run": "containers.run",
+    "scale": "workloads.scale",
+    "set": "objects.set",
+    "taint": "admin.taint",
+    "token": "admin.cluster",
+    "top": "containers.top",
+    "trace": "insight.trace",
+    "ui": "insight.ui",
+    "uncordon": "admin.drain",
+    "undo": "insight.undo",
+    "user": "access.user",
+    "version": "admin.cluster",
+    "volume": "admin.volume",
+    "wait": "objects.wait",
+    "whatif": "insight.whatif",
+    "why": "insight.why",
+}
+
+# The headings of `steer --help`, after kubectl's. Plug-ins, such as `lab`, are listed only where installed.
+SECTIONS = {
+    "Basic commands": ("create", "expose", "run", "set", "explain", "get", "edit", "delete"),
+    "Deploy commands": ("apply", "rollout", "scale", "autoscale", "image", "compose", "package"),
+    "Cluster management commands": (
+        *("lab", "cluster", "cluster-info", "user", "token", "certificate", "volume", "backup"),
+        *("monitoring", "top", "cordon", "uncordon", "drain", "taint", "drill"),
+    ),
+    "Troubleshooting and debugging commands": (
+        *("doctor", "why", "ui", "describe", "events", "logs", "attach", "exec", "port-forward", "cp", "debug"),
+        *("auth", "report", "replay"),
+    ),
+    "Change commands": ("diff", "whatif", "history", "trace", "undo"),
+    "Advanced commands": ("patch", "replace", "wait", "policy", "ingress"),
+    "Settings commands": ("label", "annotate", "config", "kubeconfig", "completion"),
+    "Information commands": ("api-resources", "api-versions", "version"),
+}
+
+
+class _Steer(ExtensibleGroup):
+    """Reads command lines as users of kubectl write them."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, reorder_arguments(self, ctx, args))
+
+
+@click.group(
+    cls=_Steer,
+    modules=COMMANDS,
+    sections=SECTIONS,
+    extensions="steersman.commands",
+    server_commands=("drill", "lab", "monitoring"),
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120},
+)
+@click.option("-n", "--namespace", default="", help="Namespace for this request.  [default: the current context's]")
+@click.option(
+    "--cluster", default="", help="Name of a cluster in the configuration file.  [default: the current context]"
+)
+@click.option(
+    "--config",
+    type=click.Path(path_type=Path),
+    help="Path of the configuration file.  [default: $STEERSMAN_CONFIG or ~/.steersman/config.yaml]",
+)
+@click.option(
+    "--kubeconfig",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="Use this kubeconfig instead of the configuration file.",
+)
+@click.option(
+    "--context",
+    default="",
+    help="Use this context of the kubeconfig. Without --kubeconfig, reads $KUBECONFIG or ~/.kube/config.",
+)
+@click.option(
+    "--as",
+    "user",
+    default="",
+    metavar="USER",
+    help="User to impersonate. For a service account, use system:serviceaccount:NAMESPACE:NAME.",
+)
+@click.option("--as-group", "groups", multiple=True, metavar="GROUP", help="Group to impersonate. Can be repeated.")
+@click.option("--as-uid", "uid", default="", metavar="UID", help="UID to impersonate.")
+@click.option(
+    "--request-timeout",
+    default="30",
+    show_default=True,
+    help="How long to wait for a single request, such as 5, 30s or 2m.",
+)
+@click.pass_context
+def steer(
+    ctx: click.Context,
+    namespace: str,
+    cluster: str,
+    config: Path | None,
+    kubeconfig: Path | None,
+    context: str,
+    request_timeout: str,
+    user: str,
+    groups: tuple[str, ...],
+    uid: str,
+) -> None:
+    """Control Steersman clusters. Most commands work like kubectl's.
+
+    Run `steer COMMAND --help` for a command's options and examples.
+
+    \b
+    Examples:
+      steer apply -f web.yaml
+      steer get pods -n shop
+      steer why pod/web-1
+    """
+    if kubeconfig or context:
+        if config or cluster:
+            raise click.UsageError("--kubeconfig and --context cannot be combined with --config or --cluster")
+        config, cluster = kubeconfig or default_kubeconfig(), context
+    acting = (("user", user), *(("group", group) for group in groups), ("uid", uid))
+    ctx.obj = Session(
+        cluster=cluster,
+        namespace=namespace,
+        config=config,
+        timeout=_seconds(request_timeout),
+        acting=tuple((f"impersonate-{part}", value) for part, value in acting if value),
+    )
+
+
+def _seconds(text: str) -> float:
+    seconds = seconds_of(text)
+    if not seconds > 0:
+        raise click.BadParameter(
+            f"{text!r} is not a positive duration such as 5, 30s or 2m", param_hint="--request-timeout"
+        )
+    return seconds
+
+
+def main() -> None:
+    """Run this process's command line."""
+    name = Path(sys.argv[0]).name  # users may link another command's name to this one
+    if sys.platform == "win32":
+        name = name.removesuffix(".exe")
+        for stream in (sys.stdin, sys.stdout, sys.stderr):
+            if isinstance(stream, io.TextIOWrapper):  # files and pipes would get the ANSI code page
+                stream.reconfigure(encoding="utf-8", errors=stream.errors)
+    sys.exit(run(sys.argv[1:], "steer" if name.endswith(".py") else name))
+
+
+def run(words: list[str], name: str = "steer") -> int:
+    """Run a command line; return its exit code: 1 for a failure, printed on stderr (`errors`), 130 for an interrupt."""
+    os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its own log of failed handshakes; the error says the same once
+    if f"_{name}_COMPLETE".replace("-", "_").upper() in os.environ:
+        from steersman_cli.suggestions import extend_shells  # noqa: PLC0415 - only a shell's <TAB> needs it
+
+        extend_shells()
+    try:
+        code = steer.main(args=words, prog_name=name, standalone_mode=False)
+    except click.exceptions.NoArgsIsHelpError as asked:  # a group of commands alone, as in `steer config`
+        click.echo(asked.message)
+        return 0
+    except (click.exceptions.Abort, KeyboardInterrupt):
+        return 130
+    except BrokenPipeError:
+        sys.stderr.close()
+        return 141
+    except Exception as error:
+        return _failed(error)
+    return code if isinstance(code, int) else 0
+
+
+def _failed(error: Exception) -> int:
+    from steersman.config import ConfigError  # noqa: PLC0415
+    from steersman.errors import ApiError  # noqa: PLC0415
+    from steersman_cli.framework.errors import print_errors  # noqa: PLC0415 - not needed unless something failed
+
+    if not isinstance(error, ApiError | click.ClickException | ConfigError | OSError | ValueError | TimeoutError):
+        raise error
+    print_errors(error)
+    return 1
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,219 @@
+"""The volumes whose data is on one node: those that the store knows, and the orphans that only the node's disk has."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+from typing import Any, Final
+from urllib.parse import urlencode
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.v1 import streams_pb2
+from steersman_cli.volumes.replacement import JOURNAL
+from steersman_common import localvolumes as local
+from steersman_common.trash import TrashedVolume
+
+Document = dict[str, Any]
+
+HOSTNAME: Final = "kubernetes.io/hostname"
+ORPHANED: Final = "Orphaned"
+MISSING: Final = "Missing"
+TERMINATING: Final = "Terminating"
+NODE_TIMEOUT_S: Final = 15.0  # for a node to list its disks
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    """A volume on a node.
+
+    Attributes:
+        status: a PersistentVolume's phase, Terminating, Orphaned, Missing, DiskFull or ReadOnly; or a state of the trash.
+        claim: as "namespace/name". Of an orphan, the claim that it last had.
+        document: the PersistentVolume. Of an orphan, the node's description.
+        trashed: the TrashedVolume, if the volume is in the trash.
+    """
+
+    name: str
+    status: str
+    node: str
+    path: str
+    claim: str = ""
+    capacity: str = ""
+    message: str = ""
+    document: Document = field(default_factory=dict)
+    trashed: TrashedVolume | None = None
+
+    def to_dict(self) -> dict[str, str]:
+        """For `-o json`."""
+        keys = ("name", "status", "node", "path", "claim", "capacity", "message")
+        fields = {key: getattr(self, key) for key in keys}
+        if self.trashed is not None:
+            fields |= {
+                "deleted": self.trashed.metadata.creation_timestamp,
+                "expires": self.trashed.spec.expiration_time,
+            }
+        return fields
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """The volumes that were found. `unsearched` maps each node that could not be searched for orphans to the reason."""
+
+    volumes: list[Volume]
+    unsearched: dict[str, str]
+    trash: list[Volume] = field(default_factory=list)
+
+
+async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
+    """The volumes of all nodes, or of one. Raises ApiError."""
+    nodes = (await client.list("nodes")).items
+    parents = [
+        parameters["path"]
+        for storage_class in (await client.list("storageclasses")).items
+        if storage_class["provisioner"] == local.PROVISIONER
+        and "path" in (parameters := storage_class.get("parameters") or {})
+        and parameters.get("shared") != "true"
+    ]
+    names = [name for document in nodes if node in ("", name := document["metadata"]["name"])]
+    answers = dict(zip(names, await asyncio.gather(*(_on_disk(client, name, parents) for name in names)), strict=True))
+    # Read last: a volume that is created meanwhile must not look like an orphan.
+    trash_before = await _visible_trash(client)  # nor must a volume that enters or leaves the trash
+    stored = (await client.list("persistentvolumes")).items
+    trash = await _visible_trash(client)
+    in_trash = {(volume.node, volume.path) for volume in (*trash_before, *trash)}
+    on_disk = {name: answer for name, answer in answers.items() if not isinstance(answer, str)}
+    volumes = [
+        volume
+        for volume in compare(stored, nodes, on_disk)
+        if node in ("", volume.node) and not (volume.status == ORPHANED and (volume.node, volume.path) in in_trash)
+    ]
+    unsearched = {name: answer for name, answer in answers.items() if isinstance(answer, str)}
+    return Listing(volumes, unsearched, [volume for volume in trash if node in ("", volume.node)])
+
+
+async def list_trash(client: AsyncClient, namespace: str = "") -> list[Volume]:
+    """The whole trash, oldest first. A user who may not list it gets the part of `namespace`. Raises ApiError."""
+    try:
+        trash = await client.list(TrashedVolume)
+    except ApiError as error:
+        if error.reason == "NotFound":  # the cluster's version has no trash
+            return []
+        if error.reason != "Forbidden" or not namespace:
+            raise
+        uid = (await client.get("namespaces", namespace))["metadata"]["uid"]
+        trash = await client.list(TrashedVolume, fields=f"spec.namespace={namespace},spec.namespaceUID={uid}")
+    return [
+        Volume(
+            trashed.name,
+            trashed.state,
+            "" if trashed.is_shared else trashed.spec.node,
+            str(PurePosixPath(trashed.path)),
+            trashed.claim,
+            str(trashed.volume.spec.capacity["storage"]),
+            trashed=trashed,
+        )
+        for trashed in sorted(trash, key=lambda trashed: trashed.metadata.creation_timestamp)
+    ]
+
+
+async def _visible_trash(client: AsyncClient) -> list[Volume]:
+    """A role that was written before the trash existed must still be able to list volumes."""
+    try:
+        return await list_trash(client)
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        return []
+
+
+async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> list[Document] | str:
+    """What a node finds on its disks, or why it does not tell."""
+    start = streams_pb2.PageStart(node=node, path="volumes", query=urlencode({"parent": parents}, doseq=True))
+    stream, status, body = client.transport.duplex("Streams", "NodePage"), 0, b""
+    try:
+        async with asyncio.timeout(NODE_TIMEOUT_S):
+            await stream.send(streams_pb2.StreamFrame(page=start))
+            while (frame := await stream.receive()) is not None:
+                status, body = status or frame.headed.status, body + frame.stdout
+    except ApiError as error:
+        return error.message
+    except TimeoutError:
+        return f"it did not respond within {NODE_TIMEOUT_S:g} s"
+    finally:
+        stream.cancel()
+    if status != 200:
+        return "its agent is too old to list volumes" if status == 404 else body.decode(errors="replace").strip()
+    volumes: list[Document] = json.loads(body)["volumes"]
+    return volumes
+
+
+def compare(
+    stored: Iterable[Document], nodes: Iterable[Document], on_disk: Mapping[str, list[Document]]
+) -> list[Volume]:
+    """Join the PersistentVolumes with what each node has on its disks."""
+    by_hostname = {
+        node["metadata"].get("labels", {}).get(HOSTNAME, node["metadata"]["name"]): node["metadata"]["name"]
+        for node in nodes
+    }
+    volumes = [_stored(document, by_hostname) for document in stored if _path(document)]
+    by_path: dict[str, list[Volume]] = {}
+    for volume in volumes:
+        by_path.setdefault(volume.path, []).append(volume)
+    for node, descriptions in on_disk.items():
+        for description in descriptions:
+            path = description["path"]
+            if not any(_owns(volume, node, description) for volume in by_path.get(path, ())):
+                claim, capacity = description.get("claim", ""), description.get("capacity", "")
+                volumes.append(Volume(PurePosixPath(path).name, ORPHANED, node, path, claim, capacity, "", description))
+    return sorted(volumes, key=lambda volume: (volume.node, volume.claim, volume.name))
+
+
+def _owns(volume: Volume, node: str, description: Document) -> bool:
+    """Whether data at a volume's path is that volume's. Another node may see the same disk, or have an outdated copy."""
+    return volume.node in ("", node) or description.get("uid") in (None, volume.document["metadata"]["uid"])
+
+
+def _path(document: Document) -> str:
+    source = document["spec"].get("local") or document["spec"].get("hostPath") or {}
+    return str(PurePosixPath(source["path"])) if source else ""
+
+
+def _stored(document: Document, by_hostname: Mapping[str, str]) -> Volume:
+    metadata, spec = document["metadata"], document["spec"]
+    annotations = metadata.get("annotations", {})
+    hostnames = {
+        value
+        for term in spec.get("nodeAffinity", {}).get("required", {}).get("nodeSelectorTerms", ())
+        for expression in term.get("matchExpressions", ())
+        if (expression["key"], expression["operator"]) == (HOSTNAME, "In")
+        for value in expression["values"]
+    }
+    hostname = hostnames.pop() if len(hostnames) == 1 else ""
+    node = by_hostname.get(hostname, hostname)
+    status, message = document.get("status", {}).get("phase", ""), annotations.get(local.PROBLEM_MESSAGE, "")
+    if metadata.get("deletionTimestamp") and local.PROTECTION not in metadata.get("finalizers", ()):
+        status = TERMINATING
+    elif JOURNAL in annotations:
+        status = "Moving"
+    elif hostname and hostname not in by_hostname:
+        status, message = MISSING, f"{hostname} is not in the cluster"
+    elif problem := annotations.get(local.PROBLEM):
+        status = MISSING if problem == local.DATA_MISSING else problem
+    reference = spec.get("claimRef") or {}
+    claim = f"{reference.get('namespace', '')}/{reference.get('name', '')}" if reference else ""
+    capacity = annotations.get(local.ACTUAL_CAPACITY) or str(spec["capacity"]["storage"])
+    return Volume(metadata["name"], status, node, _path(document), claim, capacity, message, document)
+
+
+def at_risk(volumes: Iterable[Volume]) -> list[Volume]:
+    """The volumes whose data would be lost with their node's disk: all that have data and are not being deleted anyway."""
+    return [volume for volume in volumes if volume.status != MISSING and not _is_being_deleted(volume)]
+
+
+def _is_being_deleted(volume: Volume) -> bool:
+    released = volume.status in ("Released", TERMINATING)
+    return released and volume.document["spec"].get("persistentVolumeReclaimPolicy") == "Delete"

@@ -1,0 +1,150 @@
+"""Moves a local volume to another node. Its claim stays, and so does the name of its PersistentVolume.
+
+The steps are ordered so that a failure at any point loses nothing: pods are kept away from the volume, the data is
+copied and checksummed, the PersistentVolume is pointed to the new node, and only then is the old data deleted.
+
+Meanwhile there are two copies. An annotation of the volume names the redundant one, so that a repeated move can delete
+it: COPIED_TO before the switch, and MOVED_FROM after it. A move deletes no other copy.
+
+COPIED_TO also has the ID of the run that owns the copy. A run takes a copy over before deleting it, and only the owner
+can switch to it. So of two concurrent moves, one fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+
+from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
+from steersman.types import Node
+from steersman_cli.volumes import placement, recovery, replacement, transfer
+from steersman_cli.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare, list_volumes
+from steersman_cli.volumes.recovery import VOLUMES, Document, VolumeError
+from steersman_cli.volumes.transfer import Progress
+from steersman_common import localvolumes as local
+
+
+def check_movable(volume: Volume) -> None:
+    """Raises VolumeError unless the volume's data can be moved."""
+    if volume.status == ORPHANED:
+        raise VolumeError(f"{volume.name} is orphaned: first run `steer volume adopt {volume.name}`, or delete it")
+    if volume.status == MISSING:
+        raise VolumeError(
+            f"the data of {volume.name} is missing: `steer backup restore --claim {volume.claim}` restores it"
+        )
+    if volume.status == TERMINATING:
+        raise VolumeError(f"{volume.name} is being deleted")
+    if not placement.is_provisioned(volume.document):
+        raise VolumeError(f"{volume.name} was not provisioned by the cluster: copy {volume.path} by hand")
+    if not volume.node:
+        raise VolumeError(f"{volume.name} is on shared storage, which all nodes can use")
+
+
+async def move(client: AsyncClient, volume: Volume, target: Node, progress: Progress) -> None:
+    """Move a volume that no pod uses. Raises ApiError, VolumeError."""
+    check_movable(volume)
+    origin = f"{volume.node}/{volume.document['metadata']['uid']}"
+    async with placement.held(client, volume, target.name):
+        try:
+            layout = await _copy(client, volume, target.name, progress)
+        except transfer.NoDataError:
+            if local.LAYOUT in _annotations(volume.document):
+                raise
+            layout = ""  # it was never used
+        except transfer.DataExistsError as error:
+            raise VolumeError(
+                f"{error}. Delete that copy first: steer volume delete {volume.name} --node {target.name}"
+            ) from None
+        await placement.rehome(client, volume, target, layout, progress, moved_from=origin)
+    await _delete_original(client, volume, origin, progress)
+
+
+async def resume(
+    client: AsyncClient, names: Sequence[str], namespace: str, source: str, progress: Progress
+) -> list[Volume]:
+    """Finish the moves that were interrupted after the switch: those of the named volumes, or those from a node.
+
+    Returns these volumes. Raises ApiError, VolumeError.
+    """
+
+    def selects(document: Document) -> bool:
+        return moved_from(document) == source if source else recovery.is_named(document, names, namespace)
+
+    await replacement.resume(client, selects)
+    unfinished = [document for document in await client.list(VOLUMES) if moved_from(document) and selects(document)]
+    nodes = (await client.list("nodes")).items
+    volumes = compare(unfinished, nodes, {})
+    for volume in volumes:
+        # The new node may have been lost since, and then the old copy is the only one.
+        check_movable(volume)
+        placement.ready_node({node.name: node for node in map(Node.from_dict, nodes)}, volume.node)
+        await placement.reschedule_pods(client, volume, volume.node, progress)
+        await _delete_original(client, volume, _annotations(volume.document)[local.MOVED_FROM], progress)
+    return volumes
+
+
+def moved_from(document: Document) -> str:
+    """The node that still has the old copy of a moved volume, or ""."""
+    return _annotations(document).get(local.MOVED_FROM, "").partition("/")[0]
+
+
+async def _copy(client: AsyncClient, volume: Volume, target: str, progress: Progress) -> str:
+    """Copy the data to a node, and return its layout there."""
+    # Opening the export first shows that the original exists.
+    async with transfer.exported(client, volume.node, [volume.document], unused=True) as export:
+        if earlier_target := _annotations(volume.document).get(local.COPIED_TO, "").partition("/")[0]:
+            await _own_copy(client, volume, earlier_target)
+            try:  # pods may have changed the original since, so that copy cannot be used
+                await _delete_copy(client, volume, earlier_target, "", progress)
+            except VolumeError as error:
+                if earlier_target == target:
+                    raise
+                progress.warn(f"an interrupted move may have left an orphaned copy on {earlier_target}: {error}")
+
+        async def archive() -> AsyncIterator[bytes]:
+            # This runs after the target has confirmed that it has no data, so any data there will be this copy.
+            await _own_copy(client, volume, target)
+            async for chunk in export.next_archive():
+                yield chunk
+
+        progress.begin(f"moving {volume.claim or volume.name} from {volume.node} to {target}")
+        return await transfer.import_volume(client, target, volume.document, archive(), progress, overwrite=False)
+
+
+async def _own_copy(client: AsyncClient, volume: Volume, node: str) -> None:
+    """Record that the copy on a node belongs to this run, in the cluster and in `volume.document`."""
+    revision = (await placement.reread(client, volume))["metadata"]["resourceVersion"]
+    annotations = {local.COPIED_TO: f"{node}/{SystemEntropy().token(8)}"}
+    await client.patch(VOLUMES, volume.name, {"metadata": {"resourceVersion": revision, "annotations": annotations}})
+    _annotations(volume.document).update(annotations)
+
+
+async def _delete_original(client: AsyncClient, volume: Volume, origin: str, progress: Progress) -> None:
+    node, _, uid = origin.partition("/")
+    try:
+        await _delete_copy(client, volume, node, uid, progress)
+    except VolumeError as error:
+        raise VolumeError(
+            f"{volume.name} was moved and can be used, but its old copy on {node} is not deleted: {error}. "
+            f"Repeat the command, or keep that copy: steer annotate pv {volume.name} {local.MOVED_FROM}-"
+        ) from None
+    await client.patch(VOLUMES, volume.name, {"metadata": {"annotations": {local.MOVED_FROM: None}}})
+
+
+async def _delete_copy(client: AsyncClient, volume: Volume, node: str, uid: str, progress: Progress) -> None:
+    """Delete the orphaned copy on a node, unless a PersistentVolume with another UID than `uid` has used it."""
+    listing = await list_volumes(client, node)
+    if node in listing.unsearched:
+        raise VolumeError(f"cannot list the volumes of {node}: {listing.unsearched[node]}")
+    for copy in listing.volumes:
+        if copy.path != volume.path:
+            continue
+        if recovery.is_being_erased(copy) or (copy.status == ORPHANED and copy.document.get("uid") in ("", uid)):
+            progress.begin(f"deleting the old copy on {node}")
+            await recovery.delete(client, copy)
+        elif copy.status == ORPHANED:
+            progress.warn(f"the copy of {volume.name} on {node} is kept, because it was used after the move began")
+
+
+def _annotations(document: Document) -> dict[str, str]:
+    return document["metadata"].get("annotations", {})

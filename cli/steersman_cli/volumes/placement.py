@@ -1,0 +1,124 @@
+"""Chooses a node for a local volume, and points the volume to it. Moves and restores both use this."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Node, Pod
+from steersman_cli.volumes import recovery
+from steersman_cli.volumes.listing import MISSING, Volume
+from steersman_cli.volumes.recovery import VOLUMES, VolumeError
+from steersman_cli.volumes.transfer import Progress
+from steersman_common import localvolumes as local
+from steersman_common.references import claim_names
+
+Document = dict[str, Any]
+
+
+def is_provisioned(volume: Document) -> bool:
+    """Whether the cluster's own provisioner made a PersistentVolume."""
+    return bool(volume["metadata"].get("annotations", {}).get(local.PROVISIONED_BY) == local.PROVISIONER)
+
+
+def schedulable(nodes: Mapping[str, Node]) -> list[str]:
+    """The nodes that any pod can run on. Raises VolumeError if there is none."""
+    names = sorted(
+        name for name, node in nodes.items() if node.ready and not (node.spec.unschedulable or node.spec.taints)
+    )
+    if not names:
+        raise VolumeError("no other node is Ready, schedulable and without taints: name a node with --to")
+    return names
+
+
+def ready_node(nodes: Mapping[str, Node], name: str) -> Node:
+    """Raises VolumeError unless the node exists and is Ready."""
+    if name not in nodes:
+        raise VolumeError(f'there is no node "{name}"; the nodes are {", ".join(sorted(nodes))}')
+    if not nodes[name].ready:
+        raise VolumeError(f"{name} is not Ready. Start it or, if it is gone for good, run `steer delete node {name}`")
+    return nodes[name]
+
+
+async def _users(client: AsyncClient, volume: Volume) -> list[Pod]:
+    """The pods on nodes that name the volume's claim."""
+    namespace, _, claim = volume.claim.partition("/")
+    pods = (await client.list(Pod, namespace)).items if claim else ()
+    return [pod for pod in pods if claim in claim_names(pod) and pod.spec.node_name and not pod.finished]
+
+
+async def check_unused(client: AsyncClient, volume: Volume) -> None:
+    """Raises VolumeError if a pod uses the volume."""
+    if pods := await _users(client, volume):
+        raise VolumeError(
+            f"the pod {pods[0].key} uses the claim {volume.claim}. Stop the pod first: scale its workload to 0, or run "
+            f"`steer drain {pods[0].spec.node_name} --ignore-daemonsets`"
+        )
+
+
+@asynccontextmanager
+async def held(client: AsyncClient, volume: Volume, target: str) -> AsyncIterator[None]:
+    """Keep new pods from mounting a volume. The block is to end with `rehome`."""
+
+    async def annotate(value: str | None) -> None:
+        metadata = {"uid": volume.document["metadata"]["uid"], "annotations": {local.MOVING_TO: value}}
+        await client.patch(VOLUMES, volume.name, {"metadata": metadata})
+
+    try:
+        await annotate(target)
+        if volume.status != MISSING:
+            await check_unused(client, volume)
+        yield
+    except BaseException:
+        with suppress(ApiError):
+            await annotate(None)
+        raise
+
+
+async def reread(client: AsyncClient, volume: Volume) -> Document:
+    """The current PersistentVolume. Raises VolumeError if another command has moved it, or has begun to."""
+    document: Document = await client.get(VOLUMES, volume.name)
+    before, now = (
+        (metadata["uid"], metadata["annotations"].get(local.COPIED_TO))
+        for metadata in (volume.document["metadata"], document["metadata"])
+    )
+    if now != before:
+        raise VolumeError(f"another command is moving {volume.name}: try again when it has ended")
+    return document
+
+
+async def rehome(
+    client: AsyncClient, volume: Volume, node: Node, layout: str, progress: Progress, moved_from: str = ""
+) -> None:
+    """Point a held volume to the node that now has its data. Pods that wait for it on the old node are rescheduled."""
+    document = await reread(client, volume)
+    if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
+        raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
+    # The object is deleted and created again, and Ctrl-C must not come between these steps.
+    recreating = asyncio.ensure_future(recovery.recreate_on(client, document, node, layout, moved_from))
+    try:
+        await asyncio.shield(recreating)
+    finally:
+        await recreating
+    await reschedule_pods(client, volume, node.name, progress)
+
+
+async def reschedule_pods(client: AsyncClient, volume: Volume, node: str, progress: Progress) -> None:
+    """Delete the pods that wait for a volume anywhere but on its new node, if a controller will replace them."""
+    for pod in await _users(client, volume):
+        if pod.spec.node_name == node:
+            continue
+        if any(owner.controller for owner in pod.metadata.owner_references):
+            try:
+                await client.delete(Pod, pod.name, pod.namespace, uid=pod.uid)
+            except ApiError as error:
+                if error.reason not in ("NotFound", "Conflict"):
+                    raise
+        else:
+            progress.warn(
+                f"the pod {pod.key} waits for the volume on {pod.spec.node_name}: delete it and create it again"
+            )

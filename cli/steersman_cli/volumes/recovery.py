@@ -1,0 +1,292 @@
+"""Adopting and deleting orphaned volumes, and accepting the loss of a volume's data.
+
+All of it works by writing PersistentVolumes, so it needs the permission to do that and appears in the audit log.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from pathlib import PurePosixPath
+from typing import Any, Final
+
+from steersman import quantity
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Node
+from steersman_cli.volumes import replacement
+from steersman_cli.volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
+from steersman_common import localvolumes as local
+from steersman_common.trash import PERIOD
+
+Document = dict[str, Any]
+
+VOLUMES: Final = "persistentvolumes"
+CLAIMS: Final = "persistentvolumeclaims"
+UNCLAIMED: Final = (ORPHANED, "Released", "Available")
+POLL_S: Final = 0.2
+WAIT_S: Final = 120.0  # for a node to act; deleting many files takes long
+
+
+class VolumeError(Exception):
+    """An operation is refused or did not finish. The message says why, and what to do."""
+
+
+def matching(volumes: Iterable[Volume], name: str, namespace: str) -> list[Volume]:
+    """The volumes that have this name, or whose claim has it."""
+    return [volume for volume in volumes if name == volume.name or volume.claim in (name, f"{namespace}/{name}")]
+
+
+def suggestion(volumes: Iterable[Volume], name: str) -> str:
+    """A question that names the claims with this name in any namespace; "" if there are none."""
+    claims = {volume.claim for volume in volumes if volume.claim.endswith(f"/{name.rpartition('/')[2]}")}
+    return f"Did you mean {' or '.join(sorted(claims))}?" if claims else ""
+
+
+def select(volumes: Sequence[Volume], name: str, namespace: str, *, orphans_first: bool) -> Volume:
+    """The volume with this name, or that of the claim with this name. Raises VolumeError."""
+    matches = matching(volumes, name, namespace)
+    matches = [volume for volume in matches if (volume.status == ORPHANED) == orphans_first] or matches
+    if not matches:
+        claim = name if "/" in name else f"{namespace}/{name}"
+        hint = suggestion(volumes, name) or "See `steer volume list`"
+        raise VolumeError(f'no local volume is named "{name}" or belongs to the claim {claim}. {hint}')
+    if len(matches) > 1:
+        choices = ", ".join(f"{volume.name} on {volume.node}" for volume in matches)
+        raise VolumeError(
+            f'"{name}" matches several volumes: {choices}. Specify the volume name, and --node if necessary'
+        )
+    return matches[0]
+
+
+def is_named(document: Document, names: Iterable[str], namespace: str) -> bool:
+    """Whether a PersistentVolume or its claim has one of these names."""
+    return any(matching(compare([document], [], {}), name, namespace) for name in names)
+
+
+async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name: str, size: str = "") -> str:
+    """Bind an unclaimed volume to a new or pending claim. Returns the PersistentVolume's name. Raises ApiError, VolumeError."""
+    _check_unclaimed(volume, "Only orphaned and released volumes can be adopted")
+    claim = await get_or_none(client, CLAIMS, claim_name, namespace)
+    if claim is not None and claim["spec"].get("volumeName"):
+        raise VolumeError(
+            f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
+            "Name a new claim with --claim, or delete that claim first, which deletes its data"
+        )
+    if await get_or_none(client, "namespaces", namespace) is None:
+        raise VolumeError(
+            f"the namespace {namespace} does not exist: run `steer create namespace {namespace}`, or use -n"
+        )
+    sizes = [size, volume.capacity, claim["spec"]["resources"]["requests"]["storage"] if claim else ""]
+    if not any(sizes):
+        raise VolumeError(f"the size of {volume.name} is not recorded: specify it with --size")
+    orphan = volume.status == ORPHANED
+    document = await _document_for(client, volume) if orphan else volume.document
+    spec = document["spec"]
+    spec["capacity"] = {"storage": max(filter(None, sizes), key=quantity.units)}
+    spec["claimRef"] = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": namespace, "name": claim_name}
+    if claim is not None:
+        if claim["spec"]["volumeMode"] != spec["volumeMode"]:
+            raise VolumeError(
+                f"{volume.name} has volumeMode {spec['volumeMode']}, unlike the claim {namespace}/{claim_name}"
+            )
+        spec["claimRef"]["uid"] = claim["metadata"]["uid"]
+        spec |= {
+            "accessModes": claim["spec"]["accessModes"],
+            "storageClassName": claim["spec"].get("storageClassName", ""),
+        }
+    name: str = document["metadata"]["name"]
+    await (client.create(document) if orphan else client.update(document))
+    if claim is None:
+        request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
+        request |= {"volumeName": name, "resources": {"requests": spec["capacity"]}}
+        metadata = {"name": claim_name, "namespace": namespace}
+        await client.create(
+            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": request}
+        )
+
+    async def bound() -> bool:
+        return bool((await client.get(CLAIMS, claim_name, namespace)).get("status", {}).get("phase") == "Bound")
+
+    await until(bound, f"the claim {namespace}/{claim_name} is not bound to {name}")
+    return name
+
+
+async def delete(client: AsyncClient, volume: Volume) -> None:
+    """Delete an unclaimed volume with its data, bypassing the trash. Raises ApiError, VolumeError."""
+    if not is_being_erased(volume):
+        namespace, _, claim = volume.claim.partition("/")
+        advice = (
+            f". Delete the claim first: steer delete pvc {claim} -n {namespace}" if volume.status == "Bound" else ""
+        )
+        _check_unclaimed(volume, f"Only trashed, orphaned and released volumes can be deleted{advice}")
+    document = volume.document
+    if volume.status == ORPHANED:
+        document = await _document_for(client, volume)
+        # Reserved for a claim that does not exist, so that no other claim takes it meanwhile.
+        document["spec"]["claimRef"] = {"namespace": "kube-system", "name": f"deleting-{volume.name}"}
+        document = await client.create(document)
+    name, reference = document["metadata"]["name"], document["spec"].get("claimRef")
+
+    async def node_knows() -> bool:  # or the object would go before its data
+        return (
+            not volume.node or local.name_on_node(name) in (await client.get(Node, volume.node)).status.volumes_in_use
+        )
+
+    async def gone() -> bool:
+        return await get_or_none(client, VOLUMES, name) is None
+
+    if not document["metadata"].get("deletionTimestamp"):
+        await until(node_knows, f"{volume.node} has not taken over {name}")
+        if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
+            raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
+        await client.patch(
+            VOLUMES,
+            name,
+            {"metadata": {"annotations": {PERIOD: "0"}}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}},
+        )
+        await _delete_object(client, name)
+    await until(gone, f"{volume.node} has not finished deleting {name}")
+
+
+def is_being_erased(volume: Volume) -> bool:
+    """Whether this is the PersistentVolume that `delete` created for an orphan. `delete` can continue with it."""
+    return volume.claim == f"kube-system/deleting-{PurePosixPath(volume.path).name}"
+
+
+def _check_unclaimed(volume: Volume, rule: str) -> None:
+    if volume.status == TERMINATING:
+        raise VolumeError(f"{volume.name} is being deleted")
+    if volume.status not in UNCLAIMED:
+        raise VolumeError(f"{volume.name} is {volume.status} and belongs to the claim {volume.claim}. {rule}")
+    if volume.status != ORPHANED:
+        _check_provisioned(volume)
+
+
+def _check_provisioned(volume: Volume) -> None:
+    if volume.document["metadata"].get("annotations", {}).get(local.PROVISIONED_BY) != local.PROVISIONER:
+        raise VolumeError(f"{volume.name} was not provisioned by the cluster: manage it and {volume.path} by hand")
+
+
+async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
+    """A PersistentVolume for an orphan. It retains its data."""
+    taken = await get_or_none(client, VOLUMES, orphan.name) is not None
+    annotations = {
+        local.PROVISIONED_BY: local.PROVISIONER,
+        local.SELECTED_NODE: orphan.node,
+        local.ADOPTED: PurePosixPath(orphan.path).name,
+    }
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {
+            "name": f"{orphan.name}-{orphan.node}" if taken else orphan.name,
+            "annotations": annotations,
+            "finalizers": [local.FINALIZER],
+        },
+        "spec": {
+            "accessModes": orphan.document.get("accessModes", ["ReadWriteOnce"]),
+            "capacity": {"storage": orphan.capacity or "1Gi"},
+            "local": {"path": orphan.path},
+            "nodeAffinity": affinity(await client.get(Node, orphan.node)),
+            "persistentVolumeReclaimPolicy": "Retain",
+            "storageClassName": orphan.document.get("storageClass", "local"),
+            "volumeMode": orphan.document["volumeMode"],
+        },
+    }
+
+
+def affinity(node: Node) -> Document:
+    expression = {"key": HOSTNAME, "operator": "In", "values": [node.metadata.labels.get(HOSTNAME, node.name)]}
+    return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
+
+
+async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> str:
+    """Let a volume whose data is missing start empty. Returns its node, which is a new one if the old one is gone.
+
+    Raises ApiError, VolumeError.
+    """
+    if volume.status != MISSING:
+        is_accepted = local.LOSS_ACCEPTED in volume.document.get("metadata", {}).get("annotations", {})
+        if is_accepted and target in ("", volume.node):
+            return volume.node
+        raise VolumeError(f"{volume.name} is {volume.status}: its node has not reported its data as missing")
+    _check_provisioned(volume)
+    nodes = {node.name: node for node in (await client.list(Node)).items}
+    if not volume.node or volume.node in nodes:
+        if target not in ("", volume.node):
+            raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: omit --to")
+        annotations = {local.LOSS_ACCEPTED: "true", local.PROBLEM: None, local.PROBLEM_MESSAGE: None}
+        annotations |= {local.COPIED_TO: None, local.MOVED_FROM: None}  # such a copy is no longer redundant
+        metadata = {"resourceVersion": volume.document["metadata"]["resourceVersion"], "annotations": annotations}
+        await client.patch(VOLUMES, volume.name, {"metadata": metadata})
+        return volume.node
+    # Always the first, so that the volumes of one pod stay together.
+    usable = sorted(name for name, node in nodes.items() if node.ready and not node.spec.unschedulable)
+    target = target or next((name for name in usable if not nodes[name].spec.taints), "")
+    if target not in usable:
+        raise VolumeError(
+            f"specify a Ready, schedulable node with --to; available nodes: {', '.join(usable) or 'none'}"
+        )
+    await recreate_on(client, volume.document, nodes[target])
+    return target
+
+
+async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: str = "", moved_from: str = "") -> None:
+    """Replace a PersistentVolume, whose node affinity cannot change, by one on another node. Its claim stays.
+
+    `layout` is how that node stores the volume's data. Without it, the volume starts empty.
+    """
+    name = old["metadata"]["name"]
+    dropped = (
+        local.COPY_OF,
+        local.LAYOUT,
+        local.ACTUAL_CAPACITY,
+        local.PROBLEM,
+        local.PROBLEM_MESSAGE,
+        local.MOVING_TO,
+        local.COPIED_TO,
+        local.MOVED_FROM,
+        local.LOSS_ACCEPTED,
+    )
+    annotations = {key: value for key, value in old["metadata"]["annotations"].items() if key not in dropped}
+    annotations |= {local.SELECTED_NODE: node.name} | (
+        {local.LAYOUT: layout} if layout else {local.LOSS_ACCEPTED: "true"}
+    )
+    if moved_from:
+        annotations[local.MOVED_FROM] = moved_from
+    labels = old["metadata"].get("labels", {})
+    new: Document = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": name, "labels": labels, "annotations": annotations, "finalizers": [local.FINALIZER]},
+        "spec": {**old["spec"], "nodeAffinity": affinity(node)},
+    }
+    await replacement.replace(client, old, new)
+
+
+async def _delete_object(client: AsyncClient, name: str) -> None:
+    try:
+        await client.delete(VOLUMES, name)
+    except ApiError as error:
+        if error.reason != "NotFound":
+            raise
+
+
+async def get_or_none(client: AsyncClient, kind: str, name: str, namespace: str | None = None) -> Document | None:
+    try:
+        document: Document = await client.get(kind, name, namespace)
+    except ApiError as error:
+        if error.reason != "NotFound":
+            raise
+        return None
+    return document
+
+
+async def until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> None:
+    try:
+        async with asyncio.timeout(WAIT_S):
+            while not await condition():
+                await asyncio.sleep(POLL_S)
+    except TimeoutError:
+        raise VolumeError(f"{otherwise} after {WAIT_S:g} s; `steer volume list` shows its state") from None

@@ -1,0 +1,36 @@
+"""The check before a node's disk is deleted."""
+
+from __future__ import annotations
+
+from steersman_cli.volumes.listing import Listing, at_risk
+
+
+def trash_warnings(listing: Listing) -> list[str]:
+    """The trash does not prevent a node's removal, but is lost with it."""
+    return [
+        f"the trashed volume {volume.name} of the claim {volume.claim} cannot be restored once {volume.node} is removed"
+        for volume in listing.trash
+    ]
+
+
+def refusal(node: str, listing: Listing, override: str) -> str:
+    """Why a node must not be removed; "" if it has no data.
+
+    `override` is the flag that deletes the data anyway. Without it, the text is the result of a check, not a refusal.
+    """
+    volumes = at_risk(listing.volumes)
+    if not volumes:
+        return ""
+    table = "\n".join(
+        f"  {volume.name} ({volume.status}, claim {volume.claim or 'unknown'}, {volume.capacity or 'size unknown'})"
+        for volume in volumes
+    )
+    subject = f"{node} was not removed, because that" if override else f"Removing {node}"
+    flag = override or "--delete-volumes to `steer cluster resize` or `steer lab remove-host`"
+    ansible = "" if override else " For Ansible, add `-e delete_volumes=true`."
+    return (
+        f"{subject} would delete the data of these volumes:\n{table}\n"
+        f"To move the data to another node, run `steer drain {node} --ignore-daemonsets`, then "
+        f"`steer volume move --from {node}`. `steer volume delete VOLUME` deletes a volume that has no claim. "
+        f"To delete the data with the node, add {flag}.{ansible}"
+    )

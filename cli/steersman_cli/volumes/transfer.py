@@ -1,0 +1,141 @@
+"""Reads and writes the data of local volumes through the API, as tar archives. Backups and moves both use this."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Any, Final, Protocol
+
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.transport import Duplex
+from steersman.v1 import streams_pb2 as pb
+from steersman_cli.volumes.recovery import VolumeError
+
+Document = dict[str, Any]
+Start = pb.VolumesStart
+
+CHUNK: Final = 256 << 10  # bytes per frame
+
+
+class DataExistsError(VolumeError):
+    """The volume has data, which is not overwritten."""
+
+
+class NoDataError(VolumeError):
+    """The node does not have the volume's data."""
+
+
+class Progress(Protocol):
+    """Where a long operation reports to. Its methods may be called from any thread."""
+
+    def begin(self, step: str, total_bytes: int | None = None) -> None: ...
+    def advance(self, count: int) -> None: ...
+    def warn(self, message: str) -> None: ...
+
+
+class _Call:
+    """One call of `Streams.Volumes`."""
+
+    def __init__(self, client: AsyncClient, node: str) -> None:
+        self.stream: Duplex = client.transport.duplex("Streams", "Volumes")
+        self._node = node
+
+    async def send(self, frame: pb.StreamFrame) -> bool:
+        """False: the call has ended, and `receive` raises the reason."""
+        with suppress(ApiError, asyncio.InvalidStateError):
+            await self.stream.send(frame)
+            return True
+        return False
+
+    async def start(
+        self, mode: Start.Mode.ValueType, volumes: Sequence[Document], max_freeze_s: int = 0
+    ) -> pb.VolumesReady:
+        documents = [json.dumps(volume).encode() for volume in volumes]
+        await self.send(
+            pb.StreamFrame(
+                volumes=Start(node=self._node, volumes=documents, mode=mode, max_freeze_seconds=max_freeze_s)
+            )
+        )
+        return (await self.receive("volumes_ready")).volumes_ready
+
+    async def receive(self, *expected: str) -> pb.StreamFrame:
+        try:
+            frame: pb.StreamFrame | None = await self.stream.receive()
+        except ApiError as error:
+            if error.reason == "Forbidden":
+                raise
+            if "streams of the kind" in error.message:
+                raise VolumeError(f"the agent of {self._node} is too old to transfer volumes: upgrade it") from None
+            kind = {"AlreadyExists": DataExistsError, "Gone": NoDataError}.get(error.reason, VolumeError)
+            raise kind(f"{self._node}: {error.message}") from None
+        if frame is None or frame.WhichOneof("frame") not in expected:
+            raise VolumeError(f"{self._node} ended the transfer unexpectedly")
+        return frame
+
+
+class Export:
+    """The archives of some volumes. `live_reason` says why they are not a point-in-time copy; "" if they are."""
+
+    def __init__(self, call: _Call, live_reason: str) -> None:
+        self._call = call
+        self.live_reason = live_reason
+
+    async def next_archive(self) -> AsyncGenerator[bytes, None]:
+        """The archive of the next volume. Raises VolumeError instead of ending if it is incomplete."""
+        digest = hashlib.sha256()
+        while (frame := await self._call.receive("stdout", "volume_end")).WhichOneof("frame") == "stdout":
+            digest.update(frame.stdout)
+            yield frame.stdout
+        if frame.volume_end.sha256 != digest.hexdigest():
+            raise VolumeError("the volume's archive was damaged on its way")
+
+
+@asynccontextmanager
+async def exported(
+    client: AsyncClient, node: str, volumes: Sequence[Document], *, max_freeze_s: int = 0, unused: bool = False
+) -> AsyncIterator[Export]:
+    """Have a node copy PersistentVolumes at one point in time. Volumes that are `unused` are read without a copy.
+
+    Raises ApiError, NoDataError, VolumeError.
+    """
+    call = _Call(client, node)
+    try:
+        ready = await call.start(Start.EXPORT_UNUSED if unused else Start.EXPORT, volumes, max_freeze_s)
+        yield Export(call, ready.live_reason)
+        await call.receive("exit")  # the node has deleted its copies
+    finally:
+        call.stream.cancel()
+
+
+async def import_volume(
+    client: AsyncClient,
+    node: str,
+    volume: Document,
+    archive: AsyncIterable[bytes],
+    progress: Progress,
+    *,
+    overwrite: bool,
+) -> str:
+    """Give a volume on a node the contents of an archive, all or nothing. Returns the volume's layout on that node.
+
+    Raises ApiError, DataExistsError, VolumeError.
+    """
+    call, digest = _Call(client, node), hashlib.sha256()
+    try:
+        await call.start(Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume])
+        async for chunk in archive:
+            digest.update(chunk)
+            if not await call.send(pb.StreamFrame(stdin=chunk)):
+                break
+            progress.advance(len(chunk))
+        else:
+            await call.send(pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
+        layout: str = (await call.receive("volume_end")).volume_end.layout
+        await call.receive("exit")
+        return layout
+    finally:
+        call.stream.cancel()

@@ -1,0 +1,1 @@
+"""Rules that more than one of our programs needs. Not a public API."""

@@ -1,0 +1,1 @@
+"""Check results and health rules that the servers share with `steer`."""

@@ -1,0 +1,114 @@
+"""Judges what the cluster says about itself: its members, its nodes' conditions, and the agents' host checks. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from steersman.types import Node
+from steersman.v1 import cluster_pb2
+from steersman_common import podencryption
+from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, error, ok, warning
+
+# Conditions that are bad when True: MemoryPressure, PodNetworkProblem, NetworkUnavailable and their like.
+PROBLEM_SUFFIXES: Final = ("Pressure", "Problem", "Unavailable")
+MAX_NAMES: Final = 5
+
+
+def judge_members(members: cluster_pb2.MembersResponse) -> list[Finding]:
+    check = "members"
+    health = f"{members.well} of {members.voters} voting members healthy"
+    everyone: list[cluster_pb2.Member | cluster_pb2.EtcdMember] = [*members.members, *members.etcd]
+    findings = []
+    for member in everyone:
+        name = f"etcd member {member.name}" if isinstance(member, cluster_pb2.EtcdMember) else member.name
+        if member.problem or not member.reachable:
+            message = (
+                f"{name}: {member.problem or 'not reachable from the leader'} ({health}, {members.majority} needed)"
+            )
+            fix = f"on {member.name}, run `sudo steer doctor`; in a lab, run `steer lab status`"
+            findings.append((warning if members.well >= members.majority else error)(check, message, fix))
+    return findings or [ok(check, f"{health}, {members.leader} is the leader")]
+
+
+def judge_nodes(nodes: Sequence[Node]) -> list[Finding]:
+    check = "nodes"
+    if not nodes:
+        return [warning(check, "the cluster has no nodes, so no pod can run", "steer token create")]
+    affected: dict[tuple[str, str], list[str]] = {}
+    for node in nodes:
+        for problem in _problems(node):
+            affected.setdefault(problem, []).append(node.name)
+    findings = [
+        error(check, f"{_listed(names)}: {problem}", fix or f"steer why node/{names[0]}")
+        for (problem, fix), names in affected.items()
+    ]
+    if all(node.spec.unschedulable for node in nodes):
+        findings.append(warning(check, "every node is cordoned", f"steer uncordon {nodes[0].name}"))
+    return findings or [ok(check, f"{len(nodes)} Ready, and no condition reports a problem")]
+
+
+def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
+    """Whether all Ready nodes encrypt pod traffic. Nothing for a cluster in which none does."""
+    check = "encryption"
+    conditions = {node.name: node.condition(podencryption.CONDITION) for node in nodes if node.ready}
+    if not any(conditions.values()):
+        return []
+    findings = []
+    if unencrypted := [name for name, condition in conditions.items() if condition is None]:
+        message = f"{_listed(unencrypted)}: no WireGuard keys, so the other nodes exchange no pod traffic with it"
+        findings.append(error(check, message, "upgrade the agent there, and pass --encrypt-pod-traffic to all members"))
+    blocked: dict[str, list[str]] = {}
+    for name, condition in conditions.items():
+        if condition is not None and condition.reason == podencryption.ROTATION_BLOCKED:
+            blocked.setdefault(condition.message.partition("; ")[2], []).append(name)
+    findings += [
+        warning(
+            check, f"{_listed(names)}: the WireGuard keys are not rotated: {cause}", f"steer describe node {names[0]}"
+        )
+        for cause, names in blocked.items()
+    ]
+    return findings or [ok(check, "all Ready nodes encrypt pod traffic with WireGuard")]
+
+
+def _problems(node: Node) -> Iterator[tuple[str, str]]:
+    """Each problem, with its fix if the condition has one."""
+    ready = node.condition("Ready")
+    if not node.ready:
+        yield f"NotReady ({ready.message if ready else 'the agent has not reported yet'})", ""
+    if ready is not None and ready.status != "Unknown":  # the other conditions of a silent node are out of date
+        for condition in node.status.conditions:
+            if condition.status == "True" and condition.type == "PodNetworkProblem":
+                cause, _, fix = condition.message.partition("; ")
+                yield f"{condition.type} ({cause})", fix
+            elif condition.status == "True" and condition.type.endswith(PROBLEM_SUFFIXES):
+                yield f"{condition.type} ({condition.message})", ""
+
+
+def judge_host_events(events: Sequence[dict[str, Any]], nodes: Sequence[Node]) -> list[Finding]:
+    """The problems that the agents of these nodes last found on their hosts."""
+    current: dict[str, dict[str, str]] = {node.name: {} for node in nodes}  # node -> check -> text
+    relevant = (event for event in events if event.get("reason") in (HOST_CHECKED, HOST_CHECK_FAILED))
+    for event in sorted(
+        relevant, key=lambda event: (event.get("lastTimestamp") or "", event["reason"] != HOST_CHECKED)
+    ):
+        of_node = current.get(event["involvedObject"].get("name"), {})
+        if event["reason"] == HOST_CHECKED:
+            of_node.clear()
+        else:
+            check, _, text = event.get("message", "").partition(": ")
+            of_node[check] = text
+    affected: dict[tuple[str, str], list[str]] = {}
+    for name, of_node in current.items():
+        for problem in of_node.items():
+            affected.setdefault(problem, []).append(name)
+    findings = []
+    for (check, text), names in affected.items():
+        message, _, fix = text.partition(". Fix: ")
+        findings.append(warning(check, f"{_listed(names)}: {message}", fix))
+    return findings
+
+
+def _listed(names: list[str]) -> str:
+    more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
+    return ", ".join(sorted(names)[:MAX_NAMES]) + more

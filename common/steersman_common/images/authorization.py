@@ -1,0 +1,121 @@
+"""Answers a registry's authentication challenges: Basic, or a bearer token from the service that the challenge names.
+
+Each server has its own Authorization header, so a redirect never carries one server's token to another. A server that
+the registry redirects to may send a challenge of its own. It is answered anonymously, unless its token service is the
+registry itself or the registry's own token service: those are the only hosts that see the credentials.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+import threading
+from collections.abc import Mapping, Sequence
+from typing import Final
+from urllib.parse import urlencode, urljoin
+
+from steersman_common.images.errors import RegistryError
+from steersman_common.images.logins import Credentials
+from steersman_common.images.refusals import drain, refusal
+from steersman_common.images.transport import Origin, Response, Transport
+
+MAX_TOKEN_BYTES: Final = 1 << 20
+MAX_REDIRECTS: Final = 10
+REDIRECTS: Final = (301, 302, 303, 307, 308)
+ANONYMOUS: Final = Credentials()
+
+# A scheme's parameters are words or quoted strings (RFC 9110, 11.6.1).
+_PARAMETER = re.compile(r'([\w-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))')
+_SCHEME = re.compile(r"(?:^|,)\s*(Basic|Bearer|Digest|Negotiate)(?=\s|,|$)", re.IGNORECASE)
+
+
+def parse_challenges(headers: Sequence[str]) -> list[tuple[str, dict[str, str]]]:
+    """What WWW-Authenticate headers ask for: schemes in lower case, with their parameters. One header may hold several."""
+    challenges = []
+    for header in headers:
+        starts = [*_SCHEME.finditer(header)]
+        ends = [*(start.start() for start in starts[1:]), len(header)]
+        for start, end in zip(starts, ends, strict=False):
+            parameters = {
+                name.lower(): re.sub(r"\\(.)", r"\1", quoted) if quoted else plain
+                for name, quoted, plain in _PARAMETER.findall(header[start.end() : end])
+            }
+            challenges.append((start[1].lower(), parameters))
+    return challenges
+
+
+class Authorizer:
+    """The Authorization headers for one registry and one set of credentials."""
+
+    def __init__(self, transport: Transport, registry: Origin, credentials: Credentials | None) -> None:
+        self._transport = transport
+        self._registry = registry
+        self._credentials = credentials or ANONYMOUS
+        self._trusted = {registry}
+        self._headers: dict[Origin, str] = {}
+        self._lock = threading.Lock()
+
+    def header(self, server: Origin) -> str:
+        """What to send to a server; empty until it has asked."""
+        return self._headers.get(server, "")
+
+    def answer(self, response: Response, sent: str, scope: str) -> bool:
+        """Prepare the header that a 401 asks for. Returns whether the request is worth repeating. Raises RegistryError."""
+        server = Origin.of(response.url)
+        challenges = dict(parse_challenges(response.headers.get_all("WWW-Authenticate") or ()))
+        with self._lock:
+            if self.header(server) != sent:  # another thread has renewed it meanwhile
+                return True
+            if "bearer" in challenges:
+                self._headers[server] = f"Bearer {self._token(server, challenges['bearer'], scope)}"
+                return True
+            if "basic" in challenges and server == self._registry and self._credentials.username and not sent:
+                self._headers[server] = _basic(self._credentials)
+                return True
+        return False
+
+    def _token(self, server: Origin, challenge: Mapping[str, str], scope: str) -> str:
+        if server == self._registry and self._credentials.token:
+            return self._credentials.token
+        realm = challenge.get("realm", "")
+        service = Origin.of(realm)
+        if server == self._registry:
+            self._trusted.add(service)
+        credentials = self._credentials if service in self._trusted else ANONYMOUS
+        scopes = challenge.get("scope", scope).split()
+        fields = [("service", challenge["service"])] if "service" in challenge else []
+        if credentials.identity_token:
+            fields += [("grant_type", "refresh_token"), ("refresh_token", credentials.identity_token)]
+            fields += [("client_id", "steersman"), ("scope", " ".join(scopes))]
+            form = {"Content-Type": "application/x-www-form-urlencoded"}
+            response = self._transport.send("POST", realm, form, urlencode(fields).encode())
+        else:
+            query = urlencode([*fields, *(("scope", each) for each in scopes)])
+            response = self._get(f"{realm}{'&' if '?' in realm else '?'}{query}", credentials)
+        if response.status >= 300:
+            raise refusal(response, "token service")
+        with response:
+            body = response.read(MAX_TOKEN_BYTES)
+        try:
+            answer = json.loads(body)
+            token = answer.get("token") or answer.get("access_token")
+        except (ValueError, AttributeError):
+            token = None
+        if not isinstance(token, str) or not token.isprintable():
+            raise RegistryError(f"token service {service}: the response contains no token")
+        return token
+
+    def _get(self, url: str, credentials: Credentials) -> Response:
+        for _ in range(MAX_REDIRECTS):
+            known = credentials.username and Origin.of(url) in self._trusted
+            response = self._transport.send("GET", url, {"Authorization": _basic(credentials)} if known else {})
+            if response.status not in REDIRECTS:
+                break
+            drain(response)
+            url = urljoin(url, response.headers.get("Location", ""))
+        return response
+
+
+def _basic(credentials: Credentials) -> str:
+    return f"Basic {base64.b64encode(f'{credentials.username}:{credentials.password}'.encode()).decode()}"

@@ -1,0 +1,59 @@
+"""The qualified names under which the cluster's registry stores the images of a namespace.
+
+    web:v1 in shop                    shop.ns.steersman.internal/docker.io/library/web:v1
+    localhost:5000/tool:1 in shop     shop.ns.steersman.internal/localhost__5000/tool:1
+
+A qualified name is an ordinary image reference, so Docker, archives, backups and containerd need to know nothing of
+namespaces. Every other name is cluster-wide.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Final
+
+from steersman_common.images.reference import ImageNameError, Reference, parse
+
+SUFFIX: Final = ".ns.steersman.internal"
+GROUP: Final = "steersman.io"  # with RESOURCE: what roles grant access to. The API serves no such kind.
+RESOURCE: Final = "images"
+
+_ENCODED_PORT = re.compile(r"^([^/]+)__(\d+)/")  # a repository's path cannot contain a colon
+
+
+def prefix(namespace: str) -> str:
+    """The registry part of a namespace's qualified names."""
+    return f"{namespace}{SUFFIX}"
+
+
+def namespace_of(name: Reference) -> str:
+    """The namespace in a qualified name; empty for any other name."""
+    return name.domain.removesuffix(SUFFIX) if name.domain.endswith(SUFFIX) else ""
+
+
+def qualified(name: Reference, namespace: str) -> Reference:
+    """The name of an image in a namespace. A name that is qualified already keeps its own namespace.
+
+    Raises:
+        ImageNameError: the result would be too long, or the registry in the name is an IPv6 address.
+    """
+    if not namespace or namespace_of(name):
+        return name
+    path = f"{name.domain.lower().replace(':', '__')}/{name.path}"
+    return parse(str(replace(name, domain=prefix(namespace), path=path)))
+
+
+def unqualified(name: Reference) -> Reference:
+    """The name that pods use for an image. Raises ImageNameError."""
+    if not namespace_of(name):
+        return name
+    inner = parse(_ENCODED_PORT.sub(r"\1:\2/", str(name).partition("/")[2]))
+    if namespace_of(inner):
+        raise ImageNameError(f"image name {str(name)!r} contains two namespaces")
+    return inner
+
+
+def plain(name: str) -> str:
+    """For display: a qualified name without its namespace, and any other text unchanged."""
+    return str(unqualified(parse(name))) if f"{SUFFIX}/" in name else name

@@ -1,0 +1,38 @@
+"""Which labels a node may set on itself. The same rule applies to REST requests and to agents' sessions."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from steersman_common.labels import NODE_RESTRICTION
+
+_OWN_LABELS: Final = frozenset(
+    (
+        "kubernetes.io/hostname",
+        "kubernetes.io/os",
+        "kubernetes.io/arch",
+        "beta.kubernetes.io/os",
+        "beta.kubernetes.io/arch",
+        "beta.kubernetes.io/instance-type",
+        "node.kubernetes.io/instance-type",
+        "topology.kubernetes.io/zone",
+        "topology.kubernetes.io/region",
+        "failure-domain.beta.kubernetes.io/zone",
+        "failure-domain.beta.kubernetes.io/region",
+    )
+)
+_OWN_LABEL_NAMESPACES: Final = ("kubelet.kubernetes.io", "node.kubernetes.io")
+
+
+def may_label(key: str) -> bool:
+    """Whether an agent may set a label of this key on its Node: any custom key, and Kubernetes' keys that describe the host."""
+    namespace = key.partition("/")[0] if "/" in key else ""
+    if _within(namespace, NODE_RESTRICTION):
+        return False
+    if not _within(namespace, "kubernetes.io") and not _within(namespace, "k8s.io"):
+        return True
+    return key in _OWN_LABELS or any(_within(namespace, own) for own in _OWN_LABEL_NAMESPACES)
+
+
+def _within(namespace: str, parent: str) -> bool:
+    return namespace == parent or namespace.endswith(f".{parent}")

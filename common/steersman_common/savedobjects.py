@@ -1,0 +1,240 @@
+"""Decides which saved objects of a namespace are created again, in which order, and in which form."""
+
+from __future__ import annotations
+
+import copy
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from steersman.types import Job
+from steersman_common import localvolumes as local
+from steersman_common.images import manifests
+from steersman_common.images.reference import ImageNameError, parse
+from steersman_common.mergepatch import merge_patch
+
+Document = dict[str, Any]
+
+# What pods need comes before the workloads that start them. Other kinds come last, dependents before their owners.
+ORDER: Final = (
+    *("LimitRange", "ServiceAccount", "Secret", "ConfigMap", "Role", "RoleBinding", "NetworkPolicy", "Service"),
+    *("Pod", "ControllerRevision", "ReplicaSet", "ReplicationController", "Deployment", "StatefulSet", "DaemonSet"),
+    *("Job", "CronJob"),
+)
+RECREATED_BY_OWNER: Final = ("Pod", "Job", "EndpointSlice")
+BINDING_ANNOTATIONS: Final = (
+    "pv.kubernetes.io/bind-completed",
+    "pv.kubernetes.io/bound-by-controller",
+    local.SELECTED_NODE,
+)
+JOB_UID_LABELS: Final = ("controller-uid", "batch.kubernetes.io/controller-uid")
+
+
+def restorable(objects: Sequence[Document], namespace: str) -> list[Document]:
+    """The saved objects of a namespace that no controller recreates, in the order to create them."""
+    own = [document for document in objects if document["metadata"].get("namespace") == namespace]
+    with_selector = {d["metadata"]["name"] for d in own if core_kind(d) == "Service" and d["spec"].get("selector")}
+    wanted = [
+        document
+        for document in own
+        if not _is_transient(document)
+        and not (core_kind(document) == "Endpoints" and document["metadata"]["name"] in with_selector)
+    ]
+    by_uid = {document["metadata"]["uid"]: document for document in wanted}
+
+    def position(document: Document) -> tuple[int, int]:
+        ancestors, generation = set[str](), {document["metadata"]["uid"]}
+        while (
+            generation := {owner for uid in generation & by_uid.keys() for owner in owner_uids(by_uid[uid])} - ancestors
+        ):
+            ancestors |= generation
+        return ORDER.index(kind) if (kind := core_kind(document)) in ORDER else len(ORDER), -len(ancestors)
+
+    return sorted(wanted, key=position)
+
+
+def display_name(document: Document) -> str:
+    """How messages name an object."""
+    return f"{document['kind'].lower()}/{document['metadata'].get('name', '')}"
+
+
+def group_and_kind(document: Document) -> tuple[str, str]:
+    return document["apiVersion"].rpartition("/")[0], document["kind"]
+
+
+def owner_uids(document: Document) -> set[str]:
+    return {reference["uid"] for reference in document["metadata"].get("ownerReferences", ())}
+
+
+def controller_of(document: Document) -> Document:
+    """The reference to an object's controller. Empty if it has none."""
+    return next((owner for owner in document["metadata"].get("ownerReferences", ()) if owner.get("controller")), {})
+
+
+def is_history(document: Document) -> bool:
+    """Whether an object is a revision of a workload, which `rollout undo` and an unfinished rollout need."""
+    return core_kind(document) in ("ReplicaSet", "ControllerRevision") and bool(controller_of(document))
+
+
+def is_finished_job(document: Document) -> bool:
+    return core_kind(document) == "Job" and Job.from_dict(document).status.finished
+
+
+def core_kind(document: Document) -> str:
+    """The kind of a built-in object. "" for a custom resource, which may have the same name."""
+    group = document["apiVersion"].rpartition("/")[0]
+    return document["kind"] if "." not in group or group.endswith(".k8s.io") else ""
+
+
+def _is_transient(document: Document) -> bool:
+    metadata, kind, status = document["metadata"], core_kind(document), document.get("status") or {}
+    if kind == "PersistentVolumeClaim":  # a claim that is being deleted can be in use for long, so it is restored
+        owner = controller_of(document)
+        return owner.get("kind") == "Pod" and metadata["name"].startswith(f"{owner['name']}-")  # an ephemeral volume
+    if metadata.get("deletionTimestamp"):
+        return True
+    if is_finished_job(document):  # if it were missing, the tool that created it would run it again
+        return controller_of(document).get("kind") == "CronJob"
+    if controller_of(document) and kind in RECREATED_BY_OWNER:
+        return True
+    if kind == "Pod":
+        return status.get("phase") in ("Succeeded", "Failed")
+    return (kind, metadata["name"]) == ("ConfigMap", "kube-root-ca.crt")
+
+
+def creatable(saved: Document, namespace: str = "") -> Document:
+    """A saved object without what belonged to its old incarnation. Owners are added later, when their new UIDs are known."""
+    document = copy.deepcopy(saved)
+    document.pop("status", None)
+    metadata = {key: value for key, value in document["metadata"].items() if key in ("name", "labels", "annotations")}
+    document["metadata"] = metadata | ({"namespace": namespace} if namespace else {})
+    spec = document.get("spec", {})
+    match core_kind(document):
+        case "Pod":
+            for key in ("nodeName", "priority", "ephemeralContainers"):
+                spec.pop(key, None)
+        case "Job" if not spec.get("manualSelector"):
+            spec.pop("selector", None)
+            for labels in (metadata.get("labels", {}), spec["template"].get("metadata", {}).get("labels", {})):
+                for key in JOB_UID_LABELS:
+                    labels.pop(key, None)
+        case "PersistentVolumeClaim":
+            for key in BINDING_ANNOTATIONS:
+                metadata.get("annotations", {}).pop(key, None)
+        case "Secret" if document.get("type") == "kubernetes.io/service-account-token":
+            document.pop("data", None)  # the token names the old account's UID, so a new one is issued
+            metadata.get("annotations", {}).pop("kubernetes.io/service-account.uid", None)
+    return document
+
+
+def first_version(saved: Document) -> Document:
+    """The form in which a restore creates a saved object."""
+    metadata = saved["metadata"]
+    document = creatable(saved, metadata.get("namespace", ""))
+    document["metadata"] |= {key: metadata[key] for key in ("generateName", "finalizers") if key in metadata}
+    if is_finished_job(saved):
+        document["spec"]["suspend"] = True  # until it has its status again
+    elif not core_kind(saved) and "status" in saved:
+        document["status"] = saved["status"]  # ignored if the kind has a status subresource
+    elif core_kind(saved) == "Pod" and any(
+        "f:nodeName" in entry["fieldsV1"].get("f:spec", {}) and not entry.get("subresource")
+        for entry in metadata.get("managedFields", ())
+    ):
+        document["spec"]["nodeName"] = saved["spec"]["nodeName"]  # the user chose the node
+    return document
+
+
+def status_at(saved: Document, generation: int) -> Any:
+    """A saved object's status for a new incarnation, whose generations count from 1 again."""
+    status = copy.deepcopy(saved["status"])
+    for mapping in mappings(status):
+        if isinstance(observed := mapping.get("observedGeneration"), int):
+            mapping["observedGeneration"] = generation if observed == saved["metadata"].get("generation") else 0
+    return status
+
+
+def managed_fields(saved: Document, newer: Sequence[Document], new_uids: Mapping[str, str]) -> list[Document]:
+    """A saved object's managedFields, merged with the entries of those who wrote to it since it was created again."""
+    text = json.dumps(saved["metadata"].get("managedFields", []))
+    for old, new in new_uids.items():  # owner references are keyed by UID
+        text = text.replace(old, new)
+    entries: dict[tuple[str, str, str, str], Document] = {}
+    for entry in (*json.loads(text), *newer):
+        is_update = entry["operation"] == "Update"
+        key = (
+            entry.get("manager", ""),
+            entry["operation"],
+            entry["apiVersion"] if is_update else "",
+            entry.get("subresource", ""),
+        )
+        earlier = entries[key]["fieldsV1"] if key in entries and is_update else {}
+        entries[key] = entry | {"fieldsV1": merge_patch(earlier, entry["fieldsV1"])}
+    return list(entries.values())
+
+
+def without_addresses(service: Document, *, cluster_ip: bool = True, node_ports: bool = True) -> Document:
+    """A Service that gets a new cluster IP and new node ports."""
+    spec = copy.deepcopy(service["spec"])
+    if cluster_ip and spec.get("clusterIP") != "None":
+        spec.pop("clusterIP", None)
+        spec.pop("clusterIPs", None)
+    if node_ports:
+        spec.pop("healthCheckNodePort", None)
+        for port in spec.get("ports") or ():
+            port.pop("nodePort", None)
+    return {**service, "spec": spec}
+
+
+def cluster_wide_dependencies(objects: Sequence[Document], namespace: str) -> list[Document]:
+    """The saved cluster-wide objects that name a namespace's accounts or Services, or belong to its Helm releases."""
+    return [
+        document
+        for document in objects
+        if "namespace" not in document["metadata"]
+        and core_kind(document) not in ("PersistentVolume", "IPAddress", "Namespace")
+        and namespace in (*_values(document, "namespace"), *_values(document, "meta.helm.sh/release-namespace"))
+    ]
+
+
+def prerequisites(objects: Sequence[Document], documents: Sequence[Document]) -> list[Document]:
+    """The saved CustomResourceDefinitions, StorageClasses and PriorityClasses that these documents need."""
+    kinds = set(map(group_and_kind, documents))
+    names = {
+        "StorageClass": set(_values(documents, "storageClassName")),
+        "PriorityClass": set(_values(documents, "priorityClassName")),
+    }
+    return [
+        document
+        for document in objects
+        if document["metadata"]["name"] in names.get(core_kind(document), ())
+        or (
+            core_kind(document) == "CustomResourceDefinition"
+            and (document["spec"]["group"], document["spec"]["names"]["kind"]) in kinds
+        )
+    ]
+
+
+def image_names(documents: Sequence[Document]) -> set[str]:
+    """The images that these documents name, as the cluster's registry stores their names."""
+    names = set()
+    for text in _values(documents, "image"):
+        with suppress(ImageNameError):
+            image = parse(text)
+            names.add(str(parse(f"{image.repository}:{manifests.stored_tag(image)}")))
+    return names
+
+
+def _values(node: object, field: str) -> Iterator[str]:
+    """The values of all fields with this name, at any depth."""
+    return (mapping[field] for mapping in mappings(node) if isinstance(mapping.get(field), str))
+
+
+def mappings(node: object) -> Iterator[Document]:
+    """All mappings in a document, at any depth."""
+    if isinstance(node, dict):
+        yield node
+        node = list(node.values())
+    if isinstance(node, list | tuple):
+        for child in node:
+            yield from mappings(child)

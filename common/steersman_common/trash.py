@@ -1,0 +1,120 @@
+"""The trash for volumes: the kind TrashedVolume, and the rules that the control plane, the nodes and `steer` share.
+
+A TrashedVolume takes the place of a deleted PersistentVolume and has its name. The data does not move. The object's
+finalizer is the permission to erase the data, so one conditional write decides between a restore and an erasure:
+
+    Trashed      has the finalizer
+    Erasing      has the finalizer and is being deleted: its node erases the data
+    Restoring    has no finalizer: the PersistentVolume is being recreated, and nothing erases the data
+"""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar, Final
+
+from msgspec import field
+
+from steersman import quantity
+from steersman.types.meta import KubeObject, View
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman_common.durations import parse_duration
+from steersman_common.localvolumes import FINALIZER, is_local
+
+GROUP: Final = "storage.steersman.io"
+PERIOD: Final = "steersman.io/trash-period"  # annotation of a PersistentVolume, a StorageClass or SETTINGS_NAMESPACE
+SETTINGS_NAMESPACE: Final = "kube-system"
+DEFAULT_PERIOD: Final = "72h"
+NAMESPACE_UID: Final = "steersman.io/namespace-uid"  # annotation of a PersistentVolume: of its claim's namespace
+RESTORED_FROM: Final = "steersman.io/restored-from"  # annotation of a PersistentVolume: the UIDs of its predecessors
+RESTORED_CLAIM: Final = "steersman.io/restored-claim"  # annotation of a claim: the deleted claim whose data it has
+CLASS_PERIOD: Final = "steersman.io/class-trash-period"  # annotation of a PersistentVolume, which may outlive its class
+GONE_HINT: Final = "It may have expired, or been erased by a user or to free disk space; see `steer volume list`"
+
+TRASHED, ERASING, RESTORING = "Trashed", "Erasing", "Restoring"
+
+
+class TrashedVolumeSpec(View, frozen=True):
+    """The fields are described in the kind's schema."""
+
+    namespace: str = ""
+    namespace_uid: str = field(default="", name="namespaceUID")
+    volume_uid: str = field(default="", name="volumeUID")
+    node: str = ""
+    expiration_time: str = ""
+    volume: dict[str, Any] = field(default_factory=dict)
+
+
+class TrashedVolume(KubeObject, frozen=True):
+    """The data of a deleted local or shared volume."""
+
+    API_VERSION: ClassVar[str] = f"{GROUP}/v1"
+    KIND: ClassVar[str] = "TrashedVolume"
+    PLURAL: ClassVar[str] = "trashedvolumes"
+    NAMESPACED: ClassVar[bool] = False
+
+    spec: TrashedVolumeSpec = field(default_factory=TrashedVolumeSpec)
+
+    @property
+    def state(self) -> str:
+        if FINALIZER not in self.metadata.finalizers:
+            return RESTORING
+        return ERASING if self.deleting else TRASHED
+
+    @property
+    def volume(self) -> PersistentVolume:
+        return PersistentVolume.from_dict(self.spec.volume)
+
+    @property
+    def is_shared(self) -> bool:
+        return "hostPath" in self.spec.volume["spec"]
+
+    @property
+    def path(self) -> str:
+        return str(self.spec.volume["spec"]["hostPath" if self.is_shared else "local"]["path"])
+
+    @property
+    def claim(self) -> str:
+        """The deleted claim as "namespace/name"; "" if the volume had none."""
+        reference = self.volume.spec.claim_ref
+        return f"{reference.namespace}/{reference.name}" if reference is not None else ""
+
+    @property
+    def volume_uids(self) -> list[str]:
+        """The UIDs of the PersistentVolumes that have had this data, oldest first."""
+        return [*self.volume.metadata.annotations.get(RESTORED_FROM, "").split(), self.spec.volume_uid]
+
+
+def period_of(volume: PersistentVolume, storage_class: KubeObject | None, settings: KubeObject | None) -> float:
+    """How many seconds a volume stays in the trash; 0 if it does not go there. `settings` is SETTINGS_NAMESPACE."""
+    if not is_local(volume) or volume.spec.persistent_volume_reclaim_policy != "Delete":
+        return 0.0
+    of_class = (storage_class, PERIOD) if storage_class is not None else (volume, CLASS_PERIOD)
+    for source, key in ((volume, PERIOD), of_class, (settings, PERIOD)):
+        if source is not None and key in source.metadata.annotations:
+            try:
+                return parse_duration(source.metadata.annotations[key])
+            except ValueError:  # an older member accepted it, and a typing mistake must not erase data
+                return parse_duration(DEFAULT_PERIOD)
+    return 0.0
+
+
+def restore_problem(trashed: TrashedVolume | None, claim: PersistentVolumeClaim, namespace_uid: str) -> str:
+    """Why a claim that names a deleted volume cannot get its data; "" if it can. Reveals nothing of other namespaces."""
+    name, requested = claim.spec.volume_name, claim.spec
+    if trashed is None or not namespace_uid or trashed.spec.namespace_uid != namespace_uid:
+        return f"volume {name} does not exist, and is not in the trash of this namespace. {GONE_HINT}"
+    if trashed.deleting:
+        return f"volume {name} is being erased from the trash"
+    spec = trashed.volume.spec
+    capacity = str(spec.capacity["storage"])
+    if (
+        (requested.storage_class_name, requested.volume_mode) != (spec.storage_class_name, spec.volume_mode)
+        or not set(requested.access_modes) <= set(spec.access_modes)
+        # A smaller request would evade the namespace's quota.
+        or quantity.units(str(requested.resources.requests["storage"])) < quantity.units(capacity)
+    ):
+        return (
+            f'volume {name} is in the trash, but needs a claim with the class "{spec.storage_class_name}", volumeMode '
+            f"{spec.volume_mode}, access mode {' or '.join(spec.access_modes)} and at least {capacity}"
+        )
+    return ""

@@ -1,0 +1,1 @@
+"""The commands that the installer adds to `steer cluster`."""

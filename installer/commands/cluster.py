@@ -1,0 +1,306 @@
+"""`steer cluster init`, `join`, `upgrade` and `uninstall`.
+
+The installer is imported only when a command runs, because `steer cluster --help` loads this module on any system.
+"""
+
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options, server_flags, timeout_option
+from steersman_cli.framework.output import format_option, print_json
+from steersman_cli.framework.progress import on_interrupt
+from steersman_cli.framework.session import Session
+from steersman_cli.machine import jointokens
+
+if TYPE_CHECKING:
+    from installer.host import Host
+    from installer.setup import Options
+
+REPEAT = "Repeat the command to continue."
+
+
+@contextmanager
+def _reported() -> Iterator[None]:
+    """Print the installer's errors without a traceback."""
+    from installer.host import InstallError
+
+    try:
+        yield
+    except InstallError as error:
+        raise click.ClickException(str(error)) from None
+
+
+@contextmanager
+def this_host() -> Iterator[Host]:
+    if sys.platform != "linux":
+        raise click.ClickException("this command needs Linux with systemd")
+    if os.geteuid() != 0:
+        command = click.get_current_context().command_path.partition(" ")[2]
+        raise click.ClickException(f"this command needs root: run `sudo $(which steer) {command} …`")
+    from control.config import ConfigError
+    from installer import units
+    from installer.host import Host, Layout, prepare_environment
+    from steersman_cli.machine.progress import timed
+
+    prepare_environment()
+    with _reported():
+        host = Host(units.installed_layout(Layout()), timed())
+        try:
+            with host.locked():
+                yield host
+        except ConfigError as error:
+            raise click.ClickException(str(error)) from None
+
+
+def setup_options(given: dict[str, Any]) -> Options:
+    from installer import units
+    from installer.flags import Flags
+    from installer.setup import Options
+
+    member, agent = server_flags(given)
+    return Options(
+        name=given["name"],
+        address=given["address"],
+        cluster_name=given.get("cluster_name", ""),
+        runs_pods=given["agent"],
+        control_flags=units.literal(Flags.of(**member) + Flags.parse(given["control_flag"])),
+        node_flags=units.literal(Flags.of(**agent) + Flags.parse(given["node_flag"])),
+        unset=tuple(f"--{name.removeprefix('--')}" for name in given["unset"]),
+        tls_sans=given["tls_san"],
+        timeout_s=given["timeout"],
+    )
+
+
+def print_result(host: Host, result: dict[str, Any], output: str, text: str) -> None:
+    if output == "json":
+        print_json(result | {"changed": bool(host.changes), "warnings": host.warnings})
+    else:
+        click.echo(text)
+
+
+@click.command()
+@click.option("--cluster-name", default="", help="Name of the cluster in your configuration.  [default: steersman]")
+@host_options(*CLUSTER_OPTIONS, *HOST_OPTIONS)
+@format_option
+@on_interrupt(REPEAT)
+def init(output: str, **given: Any) -> None:
+    """Install a new cluster on this machine.
+
+    The machine becomes a control host that also runs pods. The command configures steer and kubectl for you, and
+    prints the commands that join other machines. Those machines inherit the options. Repeat the command to change
+    options: the ones that you leave out keep their values. It needs root and systemd.
+
+    \b
+    Examples:
+      sudo steer cluster init
+      sudo steer cluster init --address 10.0.0.11 --tls-san api.example.com --control-flag=--history-age=4h
+    """
+    if not re.fullmatch(r"([a-z0-9][a-z0-9.-]*)?", given["cluster_name"]):
+        raise click.BadParameter("use lowercase letters, digits, '-' and '.'", param_hint="--cluster-name")
+    with this_host() as host:
+        from installer import setup
+
+        result = setup.init(host, setup_options(given))
+    print_result(host, result, output, join_instructions(result))
+
+
+def join_instructions(result: dict[str, Any]) -> str:
+    node, control = result["join"], result["joinControl"]
+    return (
+        f"The cluster {result['cluster']} is running at {result['server']}. Try `steer get nodes`.\n\n"
+        f"To add a node, install Steersman on it, and run this there before {node['expires']}:\n  {node['command']}\n\n"
+        f"To add a control host, run this there before {control['expires']}. Whoever has this token controls the "
+        f"cluster:\n  {control['command']}\n\n`steer token create` prints new commands."
+    )
+
+
+@click.command()
+@click.argument("server", metavar="HOST[:PORT]")
+@click.option("--control", is_flag=True, help="Join as a member of the control plane. Needs a token for control hosts.")
+@click.option(
+    "--token-file",
+    type=click.Path(exists=True, dir_okay=False, allow_dash=True),
+    default="-",
+    help="File with the join token.  [default: standard input, or a prompt]",
+)
+@host_options(*HOST_OPTIONS)
+@format_option
+@on_interrupt(REPEAT)
+def join(server: str, control: bool, token_file: str, output: str, **given: Any) -> None:
+    """Add this machine to a cluster, as a node or a control host.
+
+    HOST is the address of any control host. `steer cluster init` and `steer token create` print the whole command.
+    The token is never an argument, because every user can read those. Repeat the command to change options. It needs
+    root and systemd.
+
+    \b
+    Examples:
+      sudo steer cluster join 10.0.0.11 --token-file token.txt
+      sudo steer cluster join 10.0.0.11 --control --name control-2
+    """
+    if server.startswith(jointokens.PREFIX):
+        raise click.UsageError("give a control host's address as the argument, and the token on standard input")
+    with this_host() as host:
+        from installer import setup
+
+        with click.open_file(token_file, encoding="utf-8-sig", errors="replace") as file:
+            text = click.prompt("Join token", hide_input=True, err=True) if file.isatty() else file.read()
+        token = jointokens.JoinToken.parse(text)
+        result = setup.join(host, setup_options(given), server, token, control=control)
+    print_result(
+        host,
+        result,
+        output,
+        f"{result['name']} is a {' and a '.join(result['roles'])} of the cluster {result['cluster']}.",
+    )
+
+
+@click.command()
+@click.argument(
+    "archive", required=False, type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True)
+)
+@click.option("--rollback", is_flag=True, help="Go back to the previous release.")
+@click.option(
+    "--ssh",
+    default="",
+    metavar="COMMAND",
+    help="Upgrade every host of the current cluster through this command, in which {name} and {address} stand for the host's.",
+)
+@timeout_option
+@format_option
+@click.pass_obj
+@on_interrupt(REPEAT)
+def upgrade(session: Session, archive: Path | None, rollback: bool, ssh: str, timeout: float, output: str) -> None:
+    """Upgrade this machine or, with --ssh, all hosts one at a time.
+
+    ARCHIVE is a release from scripts/build-release, or - for standard input. Without it, this machine gets the
+    installation that runs this command. Containers keep running. A host that does not recover is rolled back. Upgrade
+    the control hosts first.
+
+    \b
+    Examples:
+      sudo steer cluster upgrade steersman-release.tar.gz
+      sudo steer cluster upgrade --rollback
+      steer cluster upgrade steersman-release.tar.gz --ssh 'ssh admin@{address}'
+    """
+    if archive and rollback:
+        raise click.UsageError("use either ARCHIVE or --rollback")
+    if ssh:
+        _upgrade_all(session, archive, rollback, shlex.split(ssh), timeout, output)
+        return
+    from installer import release
+    from installer import upgrade as steps
+
+    with this_host() as host:
+        steps.installed_servers(host)
+        if rollback:
+            directory = steps.previous_release(host)
+        elif archive is None:
+            directory = release.install_running(host)
+        else:
+            with _as_file(archive, host.layout.releases) as file:
+                directory = release.install_archive(host, file)
+            if steps.has_installer(directory) and directory.resolve() != Path(sys.prefix).resolve():
+                steer = str(directory / "bin" / "steer")  # it knows its own units; the lock ends with this program
+                os.execv(steer, [steer, "cluster", "upgrade", f"--timeout={timeout:g}s", f"--output={output}"])  # noqa: S606
+        result = steps.switch(host, directory, timeout, rollback=rollback)
+    runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
+    print_result(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
+
+
+@contextmanager
+def _as_file(archive: Path, directory: Path) -> Iterator[Path]:
+    if archive != Path("-"):
+        yield archive
+        return
+    path = directory / "stdin.tar.gz"  # a fixed name, so that a repeated run replaces what a killed one has left
+    try:
+        with path.open("wb") as file:
+            shutil.copyfileobj(sys.stdin.buffer, file)
+        yield path
+    finally:
+        path.unlink(missing_ok=True)
+
+
+def _upgrade_all(
+    session: Session, archive: Path | None, rollback: bool, ssh: list[str], timeout: float, output: str
+) -> None:
+    from installer import upgrade as steps
+    from steersman import Client
+    from steersman_cli.machine.progress import timed
+
+    if archive == Path("-") or not (archive or rollback):
+        raise click.UsageError("--ssh needs the path of an ARCHIVE, or --rollback")
+    if not any("{name}" in word or "{address}" in word for word in ssh):
+        raise click.BadParameter("it must contain {name} or {address}", param_hint="--ssh")
+    with _reported(), Client.connect(session.cluster, path=session.config) as client:
+        results = steps.over_ssh(steps.hosts_in_order(client, rollback=rollback), ssh, archive, timeout, timed())
+    if output == "json":
+        print_json({"hosts": results})
+        return
+    for result in results:
+        click.echo(f"{result['name']} runs release {result['version']} ({result['release']}).")
+
+
+@click.command()
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation. This does not delete volumes.")
+@click.option(
+    "--delete-volumes/--keep-volumes",
+    default=None,
+    help="Whether to delete the data of this machine's persistent volumes.  [default: ask]",
+)
+@click.option("--force", is_flag=True, help="Continue if the control plane is unreachable, or if nodes would lose it.")
+@timeout_option
+@format_option
+@on_interrupt(REPEAT)
+def uninstall(yes: bool, delete_volumes: bool | None, force: bool, timeout: float, output: str) -> None:
+    """Remove Steersman and its containers from this machine.
+
+    A control host is drained and removed from the control plane first. Uninstalling the last one deletes the cluster.
+    System packages and Docker's containers are not touched. It needs root.
+
+    \b
+    Examples:
+      sudo steer cluster uninstall
+      sudo steer cluster uninstall --yes --keep-volumes
+    """
+    with this_host() as host:
+        from installer import uninstall as steps
+
+        volumes = steps.volumes(host)
+        if not steps.is_installed(host) and not (volumes and delete_volumes):
+            nothing = {"name": "", "clusterDeleted": False, "voterRemains": False, "keptVolumes": volumes}
+            print_result(host, nothing, output, "Steersman is not installed on this machine.")
+            return
+        effect = steps.effect_on_cluster(host, force=force)
+        question = f"Remove Steersman and its containers from this machine{steps.CONSEQUENCES[effect]}?"
+        if not yes and not confirm(question, "--yes"):
+            raise click.ClickException("nothing was changed")
+        if volumes and delete_volumes is None:
+            question = f"Delete the data of the volumes in {host.layout.volumes} ({', '.join(volumes)})?"
+            delete_volumes = confirm(question, "--delete-volumes or --keep-volumes")
+        result = steps.uninstall(host, effect, delete_volumes=bool(delete_volumes), force=force, timeout_s=timeout)
+    kept = f" The volumes' data remains in {host.layout.volumes}." if result["keptVolumes"] else ""
+    text = f"Steersman was removed from this machine.{kept}"
+    if result["voterRemains"]:
+        text += f" It has NOT left the cluster: run `steer cluster remove {result['name']}` on another control host."
+    print_result(host, result, output, text)
+
+
+def confirm(question: str, flags: str) -> bool:
+    if not sys.stdin.isatty():
+        raise click.ClickException(f"{question} There is no terminal to ask in, so nothing was changed: pass {flags}")
+    return click.confirm(question, err=True)

@@ -1,0 +1,121 @@
+"""`steer cluster restore` and `steer cluster recover --apply`. As in `cli`, the steps are imported when they run."""
+
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import click
+
+from installer.commands import cluster as cli
+from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options
+from steersman_cli.backup.catalog import LATEST
+from steersman_cli.commands.admin.backup import open_repository, repository_options
+from steersman_cli.framework.progress import on_interrupt
+
+
+@contextmanager
+def _reported() -> Iterator[None]:
+    from control.ca.certificates import CertificateError
+    from control.store.interface import StoreError
+    from control.store.recovery import RecoveryError
+    from steersman_common.snapshots import SnapshotFileError
+
+    try:
+        yield
+    except (CertificateError, OSError, RecoveryError, SnapshotFileError, StoreError) as error:
+        raise click.ClickException(f"{error}. Fix that, and repeat this command") from None
+
+
+def _confirmation(yes: bool) -> Callable[[str], None]:
+    def confirm(question: str) -> None:
+        if not yes and not cli.confirm(question, "--yes"):
+            raise click.ClickException("nothing was changed")
+
+    return confirm
+
+
+@on_interrupt(cli.REPEAT)
+def recover(*, yes: bool, timeout_s: float, output: str) -> None:
+    """Carry out `steer cluster recover --apply`."""
+    with cli.this_host() as host, _reported():
+        from installer import quorum
+
+        result = quorum.recover(host, _confirmation(yes), timeout_s)
+    lines = [f"The cluster is recovered. Its members: {', '.join(result['members'])}."]
+    lines += [f"An old log is kept in {path}." for path in result["keptLogs"]]
+    if former := ", ".join(result["formerMembers"]):
+        lines += [
+            f"\nNo longer members: {former}. For each of them:",
+            "  If the host still has its data, run `sudo steer cluster recover --apply` there.",
+            "  If it is gone, run `steer delete node NAME`. `steer token create --control` lets a new host join.",
+        ]
+    cli.print_result(host, result, output, "\n".join(lines))
+
+
+@click.command()
+@click.argument("backup_id", metavar="[BACKUP]", default=LATEST)
+@repository_options
+@click.option(
+    "--delete-missing-nodes",
+    is_flag=True,
+    help="Delete the nodes that do not respond, and restore their volumes on the others. Those machines must be off.",
+)
+@click.option("-y", "--yes", is_flag=True, help="Do not ask whether the old members are switched off.")
+@host_options(*CLUSTER_OPTIONS, *HOST_OPTIONS)
+@on_interrupt(cli.REPEAT)
+def restore(
+    backup_id: str,
+    repo: str,
+    password_file: Path | None,
+    restic_flags: tuple[str, ...],
+    delete_missing_nodes: bool,
+    yes: bool,
+    output: str,
+    **given: Any,
+) -> None:
+    """Restore a whole cluster from a backup, with this machine as its first control host.
+
+    This installs the control plane with the saved state, keys and options, and restores the images and the volumes.
+    BACKUP defaults to the latest. It is refused if an old member responds, or if this machine has a cluster's data.
+    Volumes that still have their data are left unchanged. It needs root, systemd and restic.
+
+    Exit code 1: something was not restored, such as the volumes of nodes that have not joined yet. Repeat the command
+    to continue.
+
+    \b
+    Examples:
+      sudo steer cluster restore --repo /mnt/backups --password-file ~/backup-password
+      # All other machines are lost, too
+      sudo steer cluster restore --repo /mnt/backups --password-file ~/backup-password --delete-missing-nodes
+    """
+    with cli.this_host() as host, _reported(), open_repository(repo, password_file, restic_flags) as (restic, progress):
+        from installer import restore as steps
+
+        def confirm(question: str) -> None:
+            with progress.paused():
+                _confirmation(yes)(question)
+
+        host.progress = progress.begin
+        options = cli.setup_options(given)
+        result = steps.restore(
+            host, options, restic, backup_id, progress, confirm, delete_missing_nodes=delete_missing_nodes
+        )
+    lines = [f"{what} {state}" for state in ("restored", "unchanged") for what in result[state]]
+    lines += [cli.join_instructions(result), ""]
+    if missing := ", ".join(result["missingNodes"]):
+        lines.append(f"Nodes that have not connected: {missing}. Run the join command on those that have survived.")
+    lines.append(
+        "If the cluster had a backup schedule, it is suspended: set it again with `steer backup schedule set`."
+    )
+    cli.print_result(host, result, output, "\n".join(lines))
+    if result["failed"]:
+        failures = "".join(f"\n  {failure['what']}: {failure['reason']}" for failure in result["failed"])
+        advice = "Join the missing nodes under their old names, or add --delete-missing-nodes. " if missing else ""
+        raise click.ClickException(
+            f"the control plane runs, but the restore is incomplete:{failures}\n{advice}{cli.REPEAT}"
+        )

@@ -1,0 +1,256 @@
+"""`steer cluster create|list|describe|resize|stop|start|delete`: modelled on the cloud providers' command lines."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from typing import Any
+
+import click
+
+from lab.commands.base import Command
+from lab.lifecycle.provider import run
+from lab.topology import LabError
+from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
+from steersman_cli.framework.session import Session
+from steersman_cli.machine.progress import timed
+
+Document = dict[str, Any]
+
+COLUMNS = ("NAME", "PROVIDER", "VERSION", "ENDPOINT", "NUM_NODES", "STATUS", "CURRENT")
+MAX_NODES = 99
+_quiet = click.option("-q", "--quiet", is_flag=True, help="Do not ask for confirmation.")
+
+
+class _Cluster(Command):
+    """Makes `--config` apply to the lab too, and treats termination from outside like Ctrl-C."""
+
+    def invoke(self, ctx: click.Context) -> Any:
+        session = ctx.find_object(Session)
+        if session is not None and session.config is not None:
+            os.environ["STEERSMAN_CONFIG"] = str(session.config)
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        try:
+            return super().invoke(ctx)
+        except KeyboardInterrupt:
+            raise click.ClickException("interrupted: repeat the command to continue") from None
+
+
+def _check_nodes(name: str, nodes: int) -> None:
+    if nodes == 0:
+        raise LabError(
+            f"--num-nodes 0: a cluster needs at least one node; to delete the cluster, run `steer cluster delete {name}`"
+        )
+    if not 0 < nodes <= MAX_NODES:
+        raise LabError(f"--num-nodes {nodes}: use a number from 1 to {MAX_NODES}")
+
+
+@click.command(cls=_Cluster)
+@click.argument("name")
+@click.option("--num-nodes", default=3, show_default=True, help="Number of nodes.")
+@click.option(
+    "--control",
+    type=click.Choice(["1", "3", "5"]),
+    default="1",
+    show_default=True,
+    help="Number of control plane members.",
+)
+@click.option(
+    "--provider",
+    default="netns",
+    show_default=True,
+    help="Where the hosts run: netns (network namespaces on this machine) or vagrant (virtual machines).",
+)
+def create(name: str, num_nodes: int, control: str, provider: str) -> None:
+    """Create a cluster on this machine.
+
+    The new cluster becomes the current cluster of steer and kubectl.
+
+    \b
+    Examples:
+      sudo steer cluster create demo --num-nodes 2
+      steer cluster create demo --provider vagrant --control 3
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415 - keeps help quick
+
+    _check_nodes(name, num_nodes)
+    known = clusters.providers()
+    if provider not in known:
+        raise LabError(f"--provider {provider}: use {' or '.join(known)}")
+    clusters.create(name, provider, int(control), num_nodes, timed())
+    click.echo(f"kubeconfig entry generated for {name}.", err=True)
+    _print_table([run(clusters.described(name, provider, hosts=False))])
+
+
+@click.command("list", cls=_Cluster)
+@format_option
+def list_clusters(output: str) -> None:
+    """List the known clusters and their status.
+
+    \b
+    Examples:
+      steer cluster list
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415
+
+    async def describe_all() -> list[Document]:
+        known = clusters.names().items()
+        return await asyncio.gather(*(clusters.described(name, provider, hosts=False) for name, provider in known))
+
+    found = run(describe_all())
+    if output == "json":
+        print_json(found)
+    elif found:
+        _print_table(found)
+    else:
+        click.echo("No clusters found. Create one with `steer cluster create NAME`.", err=True)
+
+
+def _print_table(clusters: list[Document]) -> None:
+    print_rows([COLUMNS, *map(_row, clusters)])
+    for document in clusters:
+        if "statusMessage" in document:
+            click.echo(f"{document['name']}: {document['statusMessage']}", err=True)
+
+
+def _row(document: Document) -> list[str]:
+    return [
+        document["name"],
+        document["provider"] or "-",
+        document.get("version", "-"),
+        document.get("endpoint", "-").removeprefix("https://"),
+        str(document["currentNodeCount"]),
+        document["status"],
+        "*" if document["current"] else "",
+    ]
+
+
+@click.command(cls=_Cluster)
+@click.argument("name")
+@format_option
+def describe(name: str, output: str) -> None:
+    """Show the details of a cluster and its hosts.
+
+    \b
+    Examples:
+      steer cluster describe demo
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415
+
+    known = clusters.names()
+    if name not in known:
+        clusters.provider_of(name)  # says which there are
+    document = run(clusters.described(name, known[name], hosts=True))
+    if output == "json":
+        print_json(document)
+        return
+    hosts = document.pop("hosts")
+    for key, value in document.items():
+        click.echo(f"{key}: {'-' if value is None else str(value).lower() if isinstance(value, bool) else value}")
+    click.echo("")
+    rows = [[host["name"], host["role"], host["address"], host["state"], str(host["ready"]).lower()] for host in hosts]
+    print_rows([["HOST", "ROLE", "ADDRESS", "STATE", "READY"], *([cell or "-" for cell in row] for row in rows)])
+
+
+@click.command(cls=_Cluster)
+@click.argument("name")
+@click.option("--num-nodes", type=int, required=True, help="Desired number of nodes.")
+@click.option("--delete-volumes", is_flag=True, help="Remove nodes even if they have volumes. Their data is lost.")
+@_quiet
+def resize(name: str, num_nodes: int, delete_volumes: bool, quiet: bool) -> None:
+    """Change the number of nodes in a cluster.
+
+    To shrink a cluster, its newest nodes are drained and removed. A node that has volumes is removed only with
+    --delete-volumes.
+
+    \b
+    Examples:
+      sudo steer cluster resize demo --num-nodes 4
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415
+
+    _check_nodes(name, num_nodes)
+    clusters.provider_of(name)
+    if not quiet:
+        _ask(f"[{name}] will be resized to {num_nodes} node{'s' * (num_nodes != 1)}.")
+    clusters.resize(name, num_nodes, timed(), delete_volumes=delete_volumes)
+    print_line(f"Resized [{name}].")
+
+
+@click.command(cls=_Cluster)
+@click.argument("name")
+@format_option
+def stop(name: str, output: str) -> None:
+    """Power off a cluster's hosts and keep its data.
+
+    `steer cluster start` resumes it.
+
+    \b
+    Examples:
+      sudo steer cluster stop demo
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415
+
+    clusters.provider_of(name).stop(name, timed())
+    if output == "json":
+        print_json({"name": name, "status": "STOPPED"})
+    else:
+        print_line(f"Stopped [{name}].")
+
+
+@click.command(cls=_Cluster)
+@click.argument("name")
+@format_option
+def start(name: str, output: str) -> None:
+    """Resume a stopped cluster.
+
+    Use it after `steer cluster stop` or a reboot. Waits until the nodes are Ready.
+
+    \b
+    Examples:
+      sudo steer cluster start demo
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415
+
+    clusters.start(name, timed())
+    if output == "json":
+        print_json(run(clusters.described(name, clusters.provider_of(name).name, hosts=False)))
+    else:
+        print_line(f"Started [{name}].")
+
+
+@click.command(cls=_Cluster)
+@click.argument("names", nargs=-1, required=True, metavar="NAME…")
+@_quiet
+def delete(names: tuple[str, ...], quiet: bool) -> None:
+    """Delete clusters with all their data.
+
+    The clusters are also removed from the configuration of steer and kubectl.
+
+    \b
+    Examples:
+      sudo steer cluster delete demo
+      sudo steer cluster delete demo staging --quiet
+    """
+    from lab.lifecycle import clusters  # noqa: PLC0415
+
+    makers = {name: clusters.provider_of(name).name for name in names}
+    if not quiet:
+        lines = "\n".join(f" - [{name}] in [{provider}]" for name, provider in makers.items())
+        _ask(f"The following clusters will be deleted.\n{lines}\n")
+    for name in makers:
+        click.echo(f"Deleting cluster {name}...", err=True)
+        clusters.delete(name, timed())
+        print_line(f"Deleted [{name}].")
+
+
+def _ask(what: str) -> None:
+    """Ask the user to confirm; the command ends if they do not, or cannot."""
+    click.echo(what, err=True)
+    try:
+        agreed = click.confirm("Do you want to continue", default=True, err=True)
+    except click.Abort:
+        raise LabError("aborted: confirmation is required. In scripts, pass --quiet") from None
+    if not agreed:
+        raise LabError("aborted: nothing was changed")

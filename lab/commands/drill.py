@@ -1,0 +1,153 @@
+"""The `steer drill` command."""
+
+from __future__ import annotations
+
+import shlex
+import signal
+import sys
+from functools import partial
+from types import FrameType
+
+import click
+from click.core import ParameterSource
+
+from lab.commands.base import Command
+from lab.commands.options import which_lab
+from lab.topology import LabError
+from steersman_cli.framework.durations import DURATION
+from steersman_cli.framework.output import format_option, print_json, print_rows
+from steersman_cli.framework.session import Session
+from steersman_cli.machine.progress import timed
+
+MIN_DURATION_S, MAX_DURATION_S = 1, 3600
+INTERRUPTED = 130
+FAULTS = {
+    "quorum-loss": "Kill a majority of the control plane members.",
+    "partition": "Cut the leader and one node off from all other hosts. With a single member, cut off only the node.",
+    "kill-node": "Kill a node and all its pods.",
+    "slow-disk": "Add half a second to every fsync on the leader.",
+    "full-disk": "Fill the leader's disk. This also affects other programs that use the disk.",
+    "clock-jump": "Move the leader's clock two hours ahead, then back.",
+    "long-power-off": "Power off all hosts and let their certificates expire. Labs only; --for does not apply.",
+    "full-node": "Let pods fill a node's memory, then its disk. Labs only; --for does not apply.",
+    "lost-disk": "Restart a node without the data of the drill's volume. Labs only; --for does not apply.",
+    "restore-backup": "Delete the drill's namespace and restore it from a backup. Labs only; --for does not apply.",
+}
+
+
+class _Drill(Command):
+    """Lists the faults in its help."""
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Faults"):
+            formatter.write_dl(list(FAULTS.items()))
+        super().format_options(ctx, formatter)
+
+
+def _interrupt_once(_number: int, _frame: FrameType | None) -> None:
+    """The first signal ends the fault; what undoes it is not interrupted by further ones."""
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: None)
+    raise KeyboardInterrupt
+
+
+def _parse_ssh_command(_context: click.Context, _parameter: click.Parameter, command: str | None) -> list[str]:
+    if command is not None and "{name}" not in command and "{address}" not in command:
+        raise click.BadParameter(
+            "the command must contain {name} or {address} as a placeholder for the host, such as 'ssh admin@{address}'"
+        )
+    try:
+        return shlex.split(command or "")
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+@click.command(cls=_Drill)
+@which_lab
+@click.argument("fault", type=click.Choice(list(FAULTS)), metavar="FAULT")
+@click.option(
+    "--for",
+    "seconds",
+    type=DURATION,
+    default="30s",
+    show_default=True,
+    help="Duration of the fault, such as 30s or 5m.",
+)
+@click.option(
+    "--ssh",
+    metavar="COMMAND",
+    callback=_parse_ssh_command,
+    help="Run the drill on the current cluster's machines, and log in to them with this command, such as 'ssh "
+    "admin@{address}' or 'vagrant ssh {name} --'.",
+)
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation when using --ssh.")
+@click.option(
+    "--image", default="busybox:1.36", show_default=True, help="Busybox image for the drill's test workloads."
+)
+@format_option
+@click.pass_obj
+def drill(
+    session: Session, name: str, fault: str, seconds: float, ssh: list[str], yes: bool, image: str, output: str
+) -> None:
+    """Inject a fault and check that the cluster's guarantees hold.
+
+    The drill runs test workloads in a temporary namespace, injects the fault into a lab or into machines (--ssh),
+    removes the fault, and reports which promises were kept. Killing a node stops all its pods, including yours. Ctrl-C
+    removes the fault early. The exit code is 1 if a promise was broken.
+
+    \b
+    Examples:
+      sudo steer drill quorum-loss
+      sudo steer drill partition --for 1m
+      steer drill kill-node --ssh 'ssh admin@{address}'
+    """
+    from lab import cluster  # noqa: PLC0415 - keeps help quick
+    from lab.drill import fullnode, lostdisk, poweroff, restorebackup  # noqa: PLC0415
+    from lab.drill.hosts import Hosts, LabHosts  # noqa: PLC0415
+    from lab.drill.machines import Machines  # noqa: PLC0415
+    from lab.drill.run import run  # noqa: PLC0415
+    from steersman import Client, config  # noqa: PLC0415
+
+    if not MIN_DURATION_S <= seconds <= MAX_DURATION_S:
+        raise click.BadParameter(
+            f"{seconds:g} s is out of range: the duration must be between {MIN_DURATION_S} s and 1 hour",
+            param_hint="--for",
+        )
+    if click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
+        name = config.load(session.config, session.cluster).name if ssh else session.cluster or name
+    connect = partial(Client.connect, name, path=session.config)
+    hosts: Hosts
+    if ssh and fault in (lostdisk.NAME, poweroff.NAME, fullnode.NAME, restorebackup.NAME):
+        raise LabError(f"{fault} runs only on labs: remove --ssh")
+    if ssh:
+        with connect() as client:
+            hosts = Machines(name, client, ssh, seconds)
+        question = (
+            f"{FAULTS[fault]} This may disrupt applications. Run the drill on the cluster {name!r} for {seconds:g} s?"
+        )
+        if not (yes or (sys.stdin.isatty() and click.confirm(question, err=True))):
+            raise LabError(f"the drill on {name!r} was not started: confirm it in a terminal, or pass --yes")
+    else:
+        try:
+            hosts = LabHosts(cluster.load_running(name))
+        except LabError as error:
+            raise LabError(f"{error}; to run a drill on real machines, use --ssh") from None
+        cluster.check_root()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, _interrupt_once)
+    if fault == lostdisk.NAME:
+        verdict = lostdisk.run(cluster.load_running(name), session.config, image, timed())
+    elif fault == poweroff.NAME:
+        verdict = poweroff.run(cluster.load_running(name), session.config, image, timed())
+    elif fault == restorebackup.NAME:
+        verdict = restorebackup.run(cluster.load_running(name), session.config, image, timed())
+    elif fault == fullnode.NAME:
+        verdict = fullnode.run(cluster.load_running(name), session.config, image, timed())
+    else:
+        verdict = run(fault, hosts, connect, seconds, image, timed())
+    if output == "json":
+        print_json(verdict.to_dict())
+    else:
+        rows = [(promise.title, "yes" if promise.kept else "NO", promise.words) for promise in verdict.promises]
+        print_rows([("PROMISE", "KEPT", "DETAILS"), *rows])
+    sys.exit(INTERRUPTED if verdict.interrupted else 0 if verdict.kept else 1)

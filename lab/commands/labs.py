@@ -1,0 +1,336 @@
+"""The `steer lab` commands that act on a whole lab: up, status, stop, start and down."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from pathlib import Path
+from typing import Any
+
+import click
+from click.core import ParameterSource
+
+import steersman_servers
+from lab.commands.options import DEFAULT, timeout_option, which_lab
+from lab.topology import GRPC_PORT, MACHINE_NAME, PROFILES, PROMETHEUS_PORT, REST_PORT, STORES, LabError, Topology
+from steersman_cli.framework.output import format_option, print_json
+from steersman_cli.machine.progress import timed
+
+LISTED_VOLUMES = 10
+
+
+@click.command()
+@click.option("--name", default=DEFAULT, show_default=True, help="Name of the lab.")
+@click.option(
+    "--control", default=3, show_default=True, help="Number of control plane members. Must be odd: 1, 3, 5, …"
+)
+@click.option("--nodes", default=3, show_default=True, help="Number of nodes.")
+@click.option(
+    "--grpc-port",
+    type=int,
+    help=f"Port on 127.0.0.1 for the gRPC API.  [default: {GRPC_PORT}, or a free port]",
+)
+@click.option(
+    "--rest-port",
+    type=int,
+    help=f"Port on 127.0.0.1 for the REST API.  [default: {REST_PORT}, or a free port]",
+)
+@click.option(
+    "--control-flag",
+    "control_flags",
+    multiple=True,
+    metavar="FLAG",
+    help="Extra flag for steer-control, such as --control-flag=--log-level=DEBUG. Can be repeated. "
+    "For an existing lab, the flags that you pass replace all earlier ones.",
+)
+@click.option(
+    "--node-flag",
+    "node_flags",
+    multiple=True,
+    metavar="FLAG",
+    help="Extra flag for steer-node, such as --node-flag=--max-pods=50. Can be repeated. "
+    "For an existing lab, the flags that you pass replace all earlier ones.",
+)
+@click.option(
+    "--store",
+    type=click.Choice(STORES),
+    default="embedded",
+    show_default=True,
+    help="Storage backend for the cluster's state.",
+)
+@click.option(
+    "--profile",
+    type=click.Choice(PROFILES),
+    default=PROFILES[0],
+    show_default=True,
+    help="Security defaults. hardened turns on the audit log, Pod Security baseline, the default seccomp and AppArmor "
+    "profiles and host ownership, and refuses externalIPs.",
+)
+@click.option("--monitoring", is_flag=True, help="Add a host that runs Prometheus, and run Grafana in a pod.")
+@click.option(
+    "--prometheus-port",
+    default=PROMETHEUS_PORT,
+    help=f"Port on 127.0.0.1 for Prometheus.  [default: {PROMETHEUS_PORT}, or a free port]",
+)
+@click.option(
+    "--shared-storage", is_flag=True, help="Add a storage host that all nodes mount, and the StorageClass `shared`."
+)
+@click.option(
+    "--encrypt-pod-traffic/--no-encrypt-pod-traffic", help="Encrypt pod traffic between nodes with WireGuard."
+)
+@click.option(
+    "--no-images", is_flag=True, help="Do not load busybox and the example images into the cluster's registry."
+)
+@click.option(
+    "--offline", is_flag=True, help="Give the lab no access to any network outside it.  [env: STEERSMAN_OFFLINE=1]"
+)
+@click.option(
+    "--online", is_flag=True, help="Connect the lab to the internet and the LAN. New labs are online by default."
+)
+@click.option(
+    "--restore",
+    type=click.Path(path_type=Path, exists=True, file_okay=False),
+    metavar="DIR",
+    help="Start a new lab with the state and keys that `steer backup restore --control-plane DIR` wrote.",
+)
+@timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
+@format_option
+@click.pass_context
+def up(
+    context: click.Context, /, name: str, timeout: float | None, output: str, restore: Path | None, **options: Any
+) -> None:
+    """Create or resume a lab, and wait until every node is Ready.
+
+    An existing lab keeps its data, and keeps its settings except for the flags that you pass.
+
+    \b
+    Examples:
+      sudo steer lab up
+      sudo steer lab up --name small --control 1 --nodes 1
+    """
+    given = {
+        key: value for key, value in options.items() if context.get_parameter_source(key) is not ParameterSource.DEFAULT
+    }
+    if given.pop("no_images", False):
+        given["images"] = False
+    if given.pop("online", False):
+        if "offline" in given:
+            raise LabError("use either --offline or --online, not both")
+        given["offline"] = False
+    if "prometheus_port" in given and "monitoring" not in given:
+        click.echo("warning: --prometheus-port has no effect without --monitoring", err=True)
+        del given["prometheus_port"]
+    _bring_up(name, given, timeout, output, restore)
+
+
+def _bring_up(
+    name: str, settings: dict[str, Any], timeout: float | None, output: str, restore: Path | None = None
+) -> None:
+    from lab import (  # noqa: PLC0415
+        cluster,
+        contexts,
+        monitoring,
+        startup,
+    )
+    from steersman.config import ConfigError  # noqa: PLC0415
+    from steersman_cli.machine import invoker  # noqa: PLC0415
+
+    progress, user = timed(), invoker.current()
+
+    async def start_and_describe() -> tuple[Topology, dict[str, Any], list[str]]:
+        topology = await startup.up(name, settings, user, progress, timeout=timeout, restore=restore)
+        document = await cluster.status(topology) if output == "json" else {}
+        if not (settings.get("monitoring") and topology.monitoring):
+            return topology, document, []
+        async with cluster.connect(topology) as client:
+            grafana = await monitoring.install_grafana(topology, client, timeout, progress)
+        return topology, {**document, "grafana": grafana and grafana.document()}, grafana.lines() if grafana else []
+
+    try:
+        topology, document, grafana_lines = asyncio.run(start_and_describe())
+    except KeyboardInterrupt:
+        raise LabError(f"interrupted: repeat the command to continue, or run `steer lab stop --name {name}`") from None
+    progress("the lab is up")
+    for_kubectl = f"export KUBECONFIG={topology.kubeconfig}"
+    if user.used_sudo:
+        try:
+            with cluster.machine_lock():
+                is_current = contexts.add_to_kubectl(cluster.access(topology), user, switch=False)
+            for_kubectl = f"the current context is {name}" if is_current else f"kubectl config use-context {name}"
+        except ConfigError as error:
+            progress(f"warning: your kubeconfig is unchanged: {error}")
+    if output == "json":
+        print_json(document)
+        return
+    click.echo(
+        f"lab/{name} up: {len(topology.controls)} control, {len(topology.workers)} nodes, "
+        f"gRPC 127.0.0.1:{topology.grpc_port}, REST 127.0.0.1:{topology.rest_port}"
+    )
+    click.echo(
+        f"Services: load balancers at {topology.balancer_addresses}, node ports and Ingresses at {topology.node_port_address}"
+    )
+    click.echo(_network_line(offline=topology.offline))
+    click.echo(f"for kubectl: {for_kubectl}")
+    if topology.monitoring:
+        click.echo(f"Prometheus: http://127.0.0.1:{topology.prometheus_port}")
+    for line in grafana_lines:
+        click.echo(line)
+
+
+def _network_line(*, offline: bool) -> str:
+    if offline:
+        return "Network: offline; `steer image pull NAME` copies an image into the lab"
+    return f"Network: online; pods reach this machine as {MACHINE_NAME}"
+
+
+@click.command()
+@which_lab
+@format_option
+def status(name: str, output: str) -> None:
+    """Show a lab's hosts, their state and their processes.
+
+    \b
+    Examples:
+      sudo steer lab status
+      sudo steer lab status --name small -o json
+    """
+    from lab import cluster  # noqa: PLC0415
+
+    document = asyncio.run(cluster.status(cluster.load(name)))
+    if output == "json":
+        print_json(document)
+        return
+    click.echo(f"lab/{name}", err=True)  # it may not have been named on the command line
+    rows = [("HOST", "ROLE", "ADDRESS", "STATE", "PROCESSES")]
+    for host in document["hosts"]:
+        role = "leader" if host["name"] == document.get("leader") else host["role"]
+        running = " ".join(f"{service}={pid}" for service, pid in sorted(host["services"].items())) or "-"
+        rows.append((host["name"], role, host["address"], host["state"], running))
+    widths = [max(len(row[i]) for row in rows) for i in range(4)]
+    for row in rows:
+        click.echo("  ".join([*(cell.ljust(width) for cell, width in zip(row, widths, strict=False)), row[4]]))
+    for cut in document["cuts"]:
+        click.echo(f"cut: packets from {cut['from']} to {cut['to']} are dropped; `steer lab heal` restores the link")
+    if document["state"] == "stopped":
+        raise click.ClickException(document["problem"])
+    if "problem" in document:
+        raise click.ClickException(f"the API is not responding: {document['problem']}")
+    click.echo(
+        f"\nAPI: gRPC {document['grpc']}, REST {document['rest']}; term {document['term']}, revision {document['revision']}"
+    )
+    click.echo(f"Services: node ports at {document['nodePorts']}, load balancers at {document['loadBalancers']}")
+    click.echo(_network_line(offline=document["offline"]))
+    if "prometheus" in document:
+        click.echo(f"Prometheus: http://{document['prometheus']}")
+
+
+@click.command()
+def examples() -> None:
+    """Print the directory that contains the example applications.
+
+    \b
+    Examples:
+      steer apply -f $(steer lab examples)/guestbook
+    """
+    click.echo(steersman_servers.HOME / "examples")
+
+
+@click.command()
+@which_lab
+@click.option(
+    "--grace-period",
+    type=click.FloatRange(0),
+    default=30.0,
+    show_default=True,
+    help="Seconds to wait for containers to exit after SIGTERM.",
+)
+@format_option
+def stop(name: str, grace_period: float, output: str) -> None:
+    """Stop a lab and keep its objects, images and volumes.
+
+    `steer lab start` resumes it.
+
+    \b
+    Examples:
+      sudo steer lab stop
+    """
+    from lab import cluster, shutdown  # noqa: PLC0415
+
+    was_running = shutdown.stop(cluster.load(name), timed(), grace=grace_period)
+    if output == "json":
+        print_json({"name": name, "state": "stopped", "changed": was_running})
+    else:
+        click.echo(f"lab/{name} stopped" if was_running else f"lab/{name} was already stopped")
+
+
+@click.command()
+@which_lab
+@click.argument("host", required=False)
+@timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
+@format_option
+def start(name: str, host: str | None, timeout: float | None, output: str) -> None:
+    """Resume a stopped lab, or power on one of its hosts.
+
+    Without HOST, resumes the lab after `steer lab stop` or a reboot. With HOST, powers on a host that was killed.
+
+    \b
+    Examples:
+      sudo steer lab start
+      sudo steer lab start node-1
+    """
+    from lab import cluster  # noqa: PLC0415
+
+    if host is None:
+        cluster.load(name)  # unlike `up`, this never creates a lab
+        _bring_up(name, {}, timeout, output)
+        return
+    topology = cluster.load_running(name)
+    cluster.start(topology, topology.host(host))
+    if output == "json":
+        print_json({"name": name, "host": host, "state": "running"})
+    else:
+        click.echo(f"host/{host} started in lab {name}")
+
+
+@click.command()
+@which_lab
+@click.option("-y", "--yes", "-q", "--quiet", is_flag=True, help="Do not ask for confirmation.")
+@format_option
+@click.pass_context
+def down(context: click.Context, /, name: str, yes: bool, output: str) -> None:
+    """Delete a lab with all its data.
+
+    To keep the data, use `steer lab stop`. In a terminal, this command asks for confirmation, unless you name the lab
+    and it has no persistent volumes.
+
+    \b
+    Examples:
+      sudo steer lab down
+      sudo steer lab down --name small --yes
+    """
+    from lab import cluster  # noqa: PLC0415
+
+    Topology(name)  # refuses a name that could not be a lab's
+    cluster.check_root()
+    volumes = cluster.volumes(name)
+    # Without --name, repeating the command would delete the next lab, which has become the current one.
+    is_implied = context.get_parameter_source("name") is ParameterSource.DEFAULT and name in cluster.names()
+    if (volumes or is_implied) and not yes and sys.stdin is not None and sys.stdin.isatty():
+        _confirm_deletion(name, volumes)
+    existed = cluster.down(name, timed())
+    if output == "json":
+        print_json({"name": name, "state": "deleted", "changed": existed, "deletedVolumes": volumes})
+    else:
+        click.echo(f"lab/{name} down" if existed else f"lab/{name} was not up")
+
+
+def _confirm_deletion(name: str, volumes: list[str]) -> None:
+    if volumes:
+        more = [f"and {len(volumes) - LISTED_VOLUMES} more"] if len(volumes) > LISTED_VOLUMES else []
+        heading = f"The lab {name} has data in these persistent volumes (`steer volume list` shows their claims):"
+        click.echo("\n  ".join([heading, *volumes[:LISTED_VOLUMES], *more]), err=True)
+    if not click.confirm(f"Delete the lab {name} with all its objects, images and volumes?", default=False, err=True):
+        raise LabError(f"nothing was deleted; `steer lab stop --name {name}` stops the lab and keeps its data")
+
+
+COMMANDS = (up, status, stop, start, down, examples)

@@ -1,0 +1,52 @@
+"""Options that several `steer lab` commands share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, TypeVar
+
+import click
+from click.core import ParameterSource
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+DEFAULT = "lab"
+
+
+def _current(context: click.Context, parameter: click.Parameter, name: str) -> str:
+    """The lab that is meant when none is named: the cluster in use, if that is one."""
+    from lab import (  # noqa: PLC0415
+        cluster,
+        contexts,
+    )
+    from steersman.config import ConfigError  # noqa: PLC0415
+    from steersman_cli.machine import invoker  # noqa: PLC0415
+
+    assert parameter.name is not None
+    if context.get_parameter_source(parameter.name) is ParameterSource.DEFAULT:
+        with suppress(ConfigError):
+            current = contexts.current(invoker.current())
+            if current in cluster.names():
+                return current
+    return name
+
+
+which_lab = click.option(
+    "--name",
+    default=DEFAULT,
+    callback=_current,
+    help="Name of the lab.  [default: the current cluster if it is a lab, otherwise lab]",
+)
+
+
+def timeout_option(usual: float, what: str) -> Callable[[F], F]:
+    """An option that is None unless it is given; by default the lab waits as long as this machine may need."""
+
+    def given(context: click.Context, parameter: click.Parameter, value: float) -> float | None:
+        assert parameter.name is not None
+        return None if context.get_parameter_source(parameter.name) is ParameterSource.DEFAULT else value
+
+    return click.option(
+        "--timeout", default=usual, callback=given, help=f"{what}  [default: {usual:g}, more on a slow machine]"
+    )

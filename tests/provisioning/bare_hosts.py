@@ -1,0 +1,209 @@
+"""Empty hosts for testing provisioning: like a lab's hosts, but with only Debian's systemd and an SSH server.
+
+They are on a lab's segment (`lab.topology`), beside its registry, and are set up over SSH: by Ansible, in the
+tests of `ansible/`. They boot within two seconds. Packages that this machine lacks (a server for SSH, chrony) are
+installed once into a layer of their own, kept in `LAYERS`; this machine's own packages stay as they are.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from lab import cgroups, cluster, hosts, network, registry_images
+from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, Host, LabError, Topology
+
+LAYERS = Path("/var/cache/steersman/bare")
+DPKG_LOCK = Path("/var/lib/dpkg/lock-frontend")  # apt's and dpkg's own
+PACKAGES = (
+    "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus",
+    "iproute2", "kmod", "libfaketime", "libnftables1", "nftables", "pigz",
+    "openssh-server", "prometheus", "python3-apt", "runc", "systemd-sysv",
+)  # fmt: skip
+PRIVATE_DIRECTORIES = {  # outside the overlay, because some programs need a real file system
+    "/opt": "opt",
+    "/root": "home",
+    "/var/lib/containerd": "containerd",
+    "/var/lib/steersman": "steersman",
+}
+SYSTEM = {"bin", "boot", "dev", "etc", "opt", "proc", "root", "run", "sbin", "sys", "tmp", "usr", "var"}
+BOOT_TIMEOUT_S = 300.0  # until a host lets one log in; two seconds when there is nothing else to do
+INSTALL = r"""
+set -e
+mount -t overlay overlay -o "lowerdir=/,upperdir=$1/written,workdir=$1/work" "$1/root"
+mount -t proc proc "$1/root/proc"
+mount --rbind /dev "$1/root/dev"
+printf '#!/bin/sh\nexit 101\n' >"$1/root/usr/sbin/policy-rc.d"
+chmod +x "$1/root/usr/sbin/policy-rc.d"
+rm -f "$1/root/var/lib/man-db/auto-update" # indexing manual pages would take longer than all the rest
+layer=$1; shift
+chroot "$layer/root" dpkg --configure -a # what an installation that was killed on this machine left to be done
+install() { chroot "$layer/root" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+  -o Dpkg::Options::=--force-unsafe-io "$@"; }
+install "$@" || { chroot "$layer/root" apt-get update -qq; install "$@"; }
+rm "$layer/root/usr/sbin/policy-rc.d"
+"""
+
+
+def packages_layer() -> Path:
+    """What `PACKAGES` add to this machine's root; installed when this machine's packages have changed since the last
+    time.
+
+    Raises:
+        LabError: with the end of what apt said.
+    """
+    LAYERS.parent.mkdir(parents=True, exist_ok=True)
+    with LAYERS.with_suffix(".lock").open("w") as lock, DPKG_LOCK.open("w") as packages:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # of two labs raised at the same time one installs, and the other waits for it
+        fcntl.lockf(packages, fcntl.LOCK_EX)  # the layers below must not change: others install before or after
+        state = Path("/var/lib/dpkg/status").read_bytes() + " ".join(PACKAGES).encode()
+        layer = LAYERS / hashlib.sha256(state).hexdigest()[:16]
+        if not layer.exists():
+            shutil.rmtree(LAYERS, ignore_errors=True)
+            _install(layer)
+    return layer
+
+
+def _install(layer: Path) -> None:
+    """Make the layer; it appears when it is complete. Raises LabError."""
+    making = LAYERS / f"making-{os.getpid()}"
+    for name in ("written", "work", "root"):
+        (making / name).mkdir(parents=True)
+    argv = ["unshare", "--mount", "--propagation", "private", "sh", "-c", INSTALL, "sh", str(making), *PACKAGES]
+    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        raise LabError(f"packages for bare hosts could not be installed: {(done.stdout + done.stderr)[-2000:]}")
+    wants = making / "written/etc/systemd/system/multi-user.target.wants"
+    shutil.rmtree(wants, ignore_errors=True)
+    wants.mkdir(parents=True)
+    os.setxattr(wants, "trusted.overlay.opaque", b"y")  # what is enabled on this machine is not on that one
+    (wants / "ssh.service").symlink_to("/lib/systemd/system/ssh.service")
+    (making / "written").rename(layer)
+    shutil.rmtree(making)
+
+
+class BareLab:
+    """All bare hosts of one topology, its segment and its registry."""
+
+    def __init__(self, topology: Topology) -> None:
+        self.topology = topology
+        self.key = topology.directory / "ssh" / "key"
+        self.mirror = f"http://{REGISTRY_ADDRESS}:{REGISTRY_PORT}"
+
+    def up(self) -> None:
+        """Make the segment, fill the registry and boot every host. Raises LabError."""
+        layer = packages_layer()
+        topology = self.topology
+        self.key.parent.mkdir(parents=True, mode=0o700)
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(self.key)], check=True)
+        network.make_switch(topology)
+        hosts.boot(topology, topology.registry, {})
+        registry_images.in_thread(lambda: registry_images.push_all(topology, registry_images.catalogue())).result()
+        for host in (*topology.controls, *topology.workers):
+            self._disk(host, layer)
+            self.boot(host)
+        for host in (*topology.controls, *topology.workers):
+            self.wait(host)
+
+    def _disk(self, host: Host, layer: Path) -> None:
+        disk = self.topology.host_directory(host)
+        disk.mkdir(parents=True)
+        subprocess.run(["cp", "--archive", str(layer), str(disk / "written")], check=True)
+        for name in ("work", "root", *PRIVATE_DIRECTORIES.values()):
+            (disk / name).mkdir()
+        (disk / "home/.ssh").mkdir(mode=0o700)
+        hosts.write_private(disk / "home/.ssh/authorized_keys", self.key.with_suffix(".pub").read_text())
+        etc = disk / "written/etc"
+        (etc / "hostname").write_text(f"{host.name}\n")
+        (etc / "hosts").write_text(f"127.0.0.1 localhost\n{host.address} {host.name}\n")
+        (etc / "machine-id").write_text("")
+        # chrony runs, but must not set this machine's clock; by default it would not start without that right.
+        (etc / "default/chrony").write_text('DAEMON_OPTS="-x -F 0"\n')
+        unit = etc / "systemd/system/chrony.service.d"
+        unit.mkdir(parents=True)
+        (unit / "lab.conf").write_text("[Unit]\nConditionCapability=\n")
+
+    def boot(self, host: Host) -> None:
+        """Switch a host on, with the disk that it has. Raises LabError when it runs."""
+        topology = self.topology
+        disk = topology.host_directory(host)
+        group = f"{topology.cgroup}/{host.name}"
+        if cgroups.processes(group):
+            raise LabError(f"{host.name} is already running")
+        network.plug(topology, host)
+        description = {
+            "hostname": host.name,
+            "disk": str(disk),
+            "binds": [[str(disk / name), path] for path, name in PRIVATE_DIRECTORIES.items()],
+            "empty": [
+                path.name
+                for path in Path("/").iterdir()
+                if path.is_dir()
+                and not path.is_symlink()
+                and path.name not in SYSTEM
+                and not path.name.startswith("lib")
+            ],
+        }
+        (disk / "host.json").write_text(json.dumps(description))
+        argv = [
+            *("nsenter", f"--net=/run/netns/{topology.namespace(host)}"),
+            *("unshare", "--mount", "--uts", "--ipc", "--pid", "--cgroup", "--fork"),
+            *(sys.executable, "-P", str(Path(__file__).with_name("bare_host_init.py")), str(disk / "host.json")),
+        ]
+        hosts.start(argv, group, disk / "console.log", everywhere=True)
+
+    def wait(self, host: Host) -> None:
+        """Until one can log in. Raises LabError."""
+        deadline = time.monotonic() + BOOT_TIMEOUT_S
+        while True:
+            done = subprocess.run(self.ssh(host, "true"), capture_output=True, text=True, check=False)
+            if done.returncode == 0:
+                return
+            if time.monotonic() > deadline:
+                log = self.topology.host_directory(host) / "console.log"
+                raise LabError(
+                    f"cannot log in to {host.name} over SSH: {done.stderr.strip()}; {log.read_text()[-2000:]}"
+                )
+            time.sleep(0.1)
+
+    def inside(self, *command: str) -> list[str]:
+        """The command line that runs a command on the segment, from where all hosts can be reached."""
+        return ["nsenter", f"--net=/run/netns/{self.topology.switch}", "--", *command]
+
+    def ssh(self, host: Host, command: str) -> list[str]:
+        """The command line that runs a shell's command on a host, as root."""
+        options = ("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "ConnectTimeout=5")
+        flags = [part for option in options for part in ("-o", option)]
+        return self.inside("ssh", *flags, "-i", str(self.key), f"root@{host.address}", command)
+
+    def inventory(self) -> dict[str, object]:
+        """The hosts as an Ansible inventory."""
+
+        def group(members: tuple[Host, ...]) -> dict[str, object]:
+            return {"hosts": {h.name: {"ansible_host": h.address, "steersman_address": h.address} for h in members}}
+
+        settings = {
+            "ansible_user": "root",
+            "ansible_ssh_private_key_file": str(self.key),
+            "steersman_cluster": self.topology.name,
+            "steersman_registry_mirrors": {"docker.io": self.mirror, "registry.lab": self.mirror},
+            "monitoring_grafana_repository": "",  # these hosts have no internet
+        }
+        watching: dict[str, object] = {"hosts": {self.topology.controls[0].name: {}}}
+        children = {
+            "control": group(self.topology.controls),
+            "nodes": group(self.topology.workers),
+            "monitoring": watching,
+        }
+        return {"all": {"vars": settings, "children": children}}
+
+    def down(self) -> None:
+        """Remove all of it."""
+        cluster.down(self.topology.name, lambda _: None)

@@ -1,0 +1,64 @@
+"""Finding the latest backup, and choosing those to delete."""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any
+
+import pytest
+
+from steersman_cli.backup import catalog
+from steersman_cli.backup.restic import BackupError
+
+NOW = dt.datetime(2026, 1, 20, tzinfo=dt.UTC)
+
+
+def backup(day: int, status: str = "Complete", cluster: str = "prod") -> list[dict[str, Any]]:
+    """The restic snapshots of a backup. Without a status it was interrupted."""
+    time, tags = f"2026-01-{day:02d}T00:00:00Z", ["steersman", f"backup=202601{day:02d}-000000-{cluster}"]
+    volume = {"id": f"{day}-{cluster}-volume", "hostname": cluster, "time": time, "tags": tags}
+    last = volume | {
+        "id": f"{day}-{cluster}",
+        "tags": [*tags, f"time={time}", f"status={status}", "volumes=1", "size=1"],
+    }
+    return [volume, last] if status else [volume]
+
+
+def expired(keep: int, *backups: list[dict[str, Any]]) -> set[str]:
+    stored = [snapshot for snapshots in backups for snapshot in snapshots]
+    doomed = catalog.expired(stored, catalog.summaries(stored), keep, NOW)
+    return {snapshot for snapshots in doomed.values() for snapshot in snapshots}
+
+
+def test_partial_backups_and_other_clusters_never_push_out_a_complete_backup() -> None:
+    backups = (
+        backup(1),
+        backup(2, "Partial"),
+        backup(3),
+        backup(4, "Partial"),
+        backup(5, "Partial"),
+        backup(6, cluster="test"),
+    )
+    assert expired(1, *backups) == {"1-prod", "1-prod-volume", "2-prod", "2-prod-volume"}
+    assert expired(2, *backups) == set()
+
+
+def test_an_interrupted_backup_is_deleted_only_when_it_cannot_be_running_any_more() -> None:
+    assert expired(1, backup(10, ""), backup(19, "")) == {"10-prod-volume"}
+
+
+def test_neither_a_date_in_the_future_nor_another_cluster_of_the_same_name_pushes_out_a_backup() -> None:
+    def with_uid(day: int, uid: str) -> list[dict[str, Any]]:
+        return [snapshot | {"tags": [*snapshot["tags"], f"cluster-uid={uid}"]} for snapshot in backup(day)]
+
+    assert expired(1, backup(19), backup(30)) == set()
+    assert expired(1, with_uid(1, "lost"), with_uid(2, "lost"), with_uid(3, "reinstalled")) == {
+        "1-prod",
+        "1-prod-volume",
+    }
+
+
+def test_the_latest_backup_is_a_finished_one_and_is_not_guessed_among_clusters() -> None:
+    assert catalog.select(catalog.summaries([*backup(2), *backup(1), *backup(3, "")]), "latest").snapshot == "2-prod"
+    with pytest.raises(BackupError, match="clusters prod, test"):
+        catalog.select(catalog.summaries([*backup(1), *backup(2, cluster="test")]), "latest")

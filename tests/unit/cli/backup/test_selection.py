@@ -1,0 +1,62 @@
+"""Which volumes a backup copies together, and which it names as left out."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from steersman.types import Node
+from steersman_cli.backup.selection import select_volumes
+from steersman_cli.volumes.recovery import affinity
+from steersman_common import localvolumes as local
+
+
+def document(kind: str, name: str, **fields: Any) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": "shop", "uid": name}, **fields}
+
+
+def node(name: str, ready: str = "True") -> dict[str, Any]:
+    return document("Node", name, status={"conditions": [{"type": "Ready", "status": ready}]})
+
+
+def volume(name: str, on: str = "a", **source: Any) -> dict[str, Any]:
+    place = source or {"local": {"path": f"/volumes/{name}"}, "nodeAffinity": affinity(Node.from_dict(node(on)))}
+    spec = {"capacity": {"storage": "1Gi"}, "claimRef": {"namespace": "shop", "name": name}, **place}
+    result = document("PersistentVolume", name, spec=spec, status={"phase": "Bound"})
+    result["metadata"]["annotations"] = (
+        {} if source else {local.PROVISIONED_BY: local.PROVISIONER, local.LAYOUT: "image"}
+    )
+    return result
+
+
+def pod(name: str, *claims: str, **spec: Any) -> dict[str, Any]:
+    volumes = [{"name": claim, "persistentVolumeClaim": {"claimName": claim}} for claim in claims]
+    return document("Pod", name, spec={"nodeName": "a", "volumes": volumes, **spec})
+
+
+def test_volumes_that_pods_connect_are_copied_together() -> None:
+    volumes = [volume(name) for name in ("data", "archive", "wal", "alone")]
+    selection = select_volumes([node("a"), *volumes, pod("db", "data", "wal"), pod("shipper", "wal", "archive")])
+    groups = [(sorted(v.name for v in group.volumes), sorted(p.name for p in group.pods)) for group in selection.groups]
+    assert sorted(groups) == [(["alone"], []), (["archive", "data", "wal"], ["db", "shipper"])]
+
+
+def test_what_cannot_be_covered_is_named_and_what_cannot_be_reached_fails() -> None:
+    host_path = {
+        "volumes": [{"name": "v", "hostPath": {"path": "/srv"}}],
+        "containers": [{"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}],
+    }
+    cache = document("PersistentVolumeClaim", "cache")
+    cache["metadata"]["annotations"] = {"steersman.io/backup": "false"}
+    volumes = (volume("disk", csi={"driver": "ebs"}), volume("cache"), volume("off", "b"), volume("lost", "gone"))
+    selection = select_volumes([node("a"), node("b", "Unknown"), *volumes, cache, pod("p", **host_path)])
+    assert not selection.groups
+    assert [entry.what for entry in selection.skipped] == [
+        "claim shop/disk",
+        "hostPath /srv in namespace shop",
+        "claim shop/cache",
+    ]
+    assert "CSI driver ebs" in selection.skipped[0].reason
+    assert [(entry.what, entry.reason[:14]) for entry in selection.failed] == [
+        ("claim shop/off", "b is not Ready"),
+        ("claim shop/lost", "its data is mi"),
+    ]

@@ -1,0 +1,50 @@
+"""How a forecast is printed."""
+
+from __future__ import annotations
+
+import click
+import pytest
+
+from steersman.v1 import objects_pb2, simulation_pb2
+from steersman_cli.commands.insight.whatif import lines_of, whatif
+from steersman_cli.main import steer
+
+Thing = simulation_pb2.Forecast.Thing
+
+
+def pod(name: str, node: str = "", reason: str = "") -> Thing:
+    return Thing(
+        api_version="v1",
+        kind="Pod",
+        namespace="default",
+        name=name,
+        node=node,
+        workload="deployment.apps/web",
+        reason=reason,
+    )
+
+
+def test_pods_of_a_workload_are_shown_together() -> None:
+    forecast = simulation_pb2.Forecast(revision=7, seconds=12, hidden=2, assumptions=["the webhook x allows it"])
+    change = objects_pb2.FieldChange(path="spec.unschedulable", after="true")
+    forecast.changed.add(api_version="v1", kind="Node", name="node-1", changes=[change])
+    for number in range(3):
+        forecast.moved.add(old=pod(f"a{number}", "node-1"), new=pod(f"b{number}", f"node-{2 + number % 2}"))
+    forecast.pending.extend([pod("c", reason="0/3 nodes are available"), pod("d", reason="0/3 nodes are available")])
+    forecast.removed.add(api_version="v1", kind="Pod", namespace="team", name="alone", node="node-1")
+    assert list(lines_of(forecast, "default")) == [
+        "changed    node/node-1                     spec.unschedulable: none → true",
+        "removed    pod/alone in team               on node-1; will not be replaced",
+        "replaced   3 pods of deployment.apps/web   on node-1 (3) by new pods on node-2 (2), node-3",
+        "pending    2 pods of deployment.apps/web   0/3 nodes are available",
+        "2 more objects would change, which you do not have permission to read.",
+        "Assumed: the webhook x allows it.",
+        "This is a forecast from revision 7, 12 s ahead. Nothing was changed.",
+    ]
+
+
+@pytest.mark.parametrize("words", ["scale deploy/web --replicas 3 -o json", "-o json scale deploy/web --replicas 3"])
+def test_the_form_of_the_forecast_may_be_said_behind_the_command(words: str) -> None:
+    context = click.Context(steer, info_name="steer")
+    with whatif.make_context("whatif", words.split(), parent=context) as found:
+        assert found.params["output"] == "json"

@@ -1,0 +1,58 @@
+"""What `why`, `trace` and `undo` print, and that one command is one change."""
+
+from __future__ import annotations
+
+import datetime as dt
+
+from steersman.answers import Finding
+from steersman.traces import Span, Trace
+from steersman.transport import GrpcTransport
+from steersman.v1 import objects_pb2 as pb
+from steersman_cli.commands.insight import trace, why
+from steersman_cli.framework import onechange
+
+NOW = dt.datetime(2026, 1, 1, 12, 0, 10, tzinfo=dt.UTC)
+
+
+def test_findings_are_a_tree_that_fits_the_terminal() -> None:
+    inner = Finding(text="alice changed Deployment web: spec.replicas: 3 -> 1", revision=7, time="2026-01-01T12:00:00Z")
+    lines = list(why.tree([Finding(text="the pod was deleted", findings=(inner,)), Finding(text="end")], NOW, 60))
+    assert lines == [
+        "├─ the pod was deleted",
+        "│  └─ alice changed Deployment web: spec.replicas: 3 -> 1",
+        "│     (10s ago, revision 7)",
+        "└─ end",
+    ]
+
+
+def test_a_waterfall_shows_where_the_time_went() -> None:
+    def timestamp(second: float) -> str:
+        return (NOW - dt.timedelta(seconds=10 - second)).isoformat()
+
+    pull = Span(name="pull nginx", kind="pull", start=timestamp(2), end=timestamp(8))
+    pod = Span(name="pod web", kind="pod", start=timestamp(0), end=timestamp(10), spans=(pull,))
+    whole = Span(
+        name="alice created Deployment web", kind="change", start=timestamp(0), end=timestamp(10), spans=(pod,)
+    )
+    found = Trace(revision=7, actor="user:alice", span=whole, seconds=10.0, done=True, shares={"pull": 0.6})
+    head, first, second, shares = trace.waterfall(found, NOW, 64)
+    assert head == "alice created Deployment web (revision 7): 10.0 s until everything was ready"
+    assert first.count("█") == 40
+    assert second.count("█") == 24
+    assert second.endswith("6.00 s")
+    assert shares.endswith("pull 60%")
+
+
+async def test_all_writes_of_a_command_name_the_first_one(monkeypatch: object) -> None:
+    options: list[pb.WriteOptions] = []
+
+    async def unary(_self: object, _service: str, _method: str, request: pb.ApplyRequest, **_: object) -> object:
+        options.append(request.options)
+        outcome = pb.WriteResponse.UNCHANGED if len(options) == 1 else pb.WriteResponse.CREATED
+        return pb.WriteResponse(outcome=outcome, object=pb.Object(revision=10 + len(options)))
+
+    monkeypatch.setattr(GrpcTransport, "unary", unary)  # type: ignore[attr-defined]
+    transport = onechange.CommandTransport.__new__(onechange.CommandTransport)
+    for _ in range(4):
+        await transport.unary("Objects", "Apply", pb.ApplyRequest())
+    assert [options.cause.revision for options in options] == [0, 0, 12, 12]

@@ -1,0 +1,124 @@
+"""The help of every `steer` command: its summary, its options and its examples."""
+
+import inspect
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from steersman_cli.framework.groups import LazyGroup, summary_of
+from steersman_cli.main import steer
+
+SUMMARY_LIMIT = 100  # characters
+
+
+def walk(command: click.Command, path: str) -> Iterator[tuple[str, click.Command]]:
+    yield path, command
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for name in command.list_commands(context):
+            subcommand = command.get_command(context, name)
+            assert subcommand is not None
+            if not subcommand.hidden:
+                yield from walk(subcommand, f"{path} {name}")
+
+
+COMMANDS = dict(walk(steer, "steer"))
+GROUPS = {path: command for path, command in COMMANDS.items() if isinstance(command, click.Group)}
+# Aliases, and the commands that `whatif` shares, appear once.
+DISTINCT = {path: command for command, path in {command: path for path, command in reversed(COMMANDS.items())}.items()}
+
+
+def examples_of(command: click.Command) -> list[list[str]]:
+    """The arguments of each call of `steer` in a command's examples."""
+    section = inspect.cleandoc(command.help or "").partition("\b\nExamples:\n")[2].replace("\\\n", " ")
+    examples = []
+    for line in section.splitlines():
+        lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
+        lexer.whitespace_split = True
+        words = list(lexer)
+        for start in (i + 1 for i, word in enumerate(words) if word == "steer"):
+            arguments = words[start:]
+            end = next((i for i, word in enumerate(arguments) if re.fullmatch(r"[()<>|&;]+", word)), len(arguments))
+            examples.append(arguments[:end])
+    return examples
+
+
+def parse(arguments: list[str]) -> list[click.Command]:
+    """Parse a command line without running it; return the commands that it goes through."""
+    command: click.Command = steer
+    context = steer.make_context("steer", list(arguments))
+    chain = [command]
+    while isinstance(command, click.Group) and (rest := [*context._protected_args, *context.args]):
+        name, command, rest = command.resolve_command(context, rest)
+        context = command.make_context(name, rest, parent=context)
+        chain.append(command)
+    return chain
+
+
+@pytest.fixture
+def any_file_exists(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(click.Path, "convert", lambda self, value, param, ctx: Path(value))
+
+
+@pytest.mark.usefixtures("any_file_exists")
+@pytest.mark.parametrize("path", DISTINCT)
+def test_every_command_has_a_summary_help_for_its_options_and_examples_that_parse(path: str) -> None:
+    command = DISTINCT[path]
+    assert re.fullmatch(rf".{{10,{SUMMARY_LIMIT}}}\.", summary_of(command))
+    options = [option for option in command.params if isinstance(option, click.Option) and not option.hidden]
+    assert [option.opts for option in options if not re.match(r"[^\[a-z]\S* \S", option.help or "")] == []
+    examples = examples_of(command)
+    assert examples
+    chains = [parse(example) for example in examples]
+    assert any(command in chain for chain in chains)
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["nosuch", "get pods --nosuch", "cluster snapshot nosuch", "cluster promote", "rollout undo --to-revision x"],
+)
+def test_a_wrong_example_does_not_parse(line: str) -> None:
+    with pytest.raises(click.UsageError):
+        parse(line.split())
+
+
+@pytest.mark.parametrize("path", GROUPS)
+def test_groups_list_whole_summaries_on_a_narrow_terminal(path: str) -> None:
+    for command in COMMANDS.values():
+        command.short_help = None if command.short_help == summary_of(command) and command.help else command.short_help
+    result = CliRunner().invoke(steer, [*path.split()[1:], "--help"], terminal_width=60)
+    assert result.exit_code == 0
+    printed = "".join(result.output.split())
+    for subpath, command in COMMANDS.items():
+        parent, _, name = subpath.rpartition(" ")
+        if parent == path:
+            assert name + "".join(summary_of(command).split()) in printed
+
+
+@pytest.mark.parametrize("path", ["steer", "steer cluster"])
+def test_every_command_is_listed_under_one_heading(path: str) -> None:
+    group = GROUPS[path]
+    assert isinstance(group, LazyGroup)
+    listed = [name for names in group.sections.values() for name in names]
+    assert sorted(listed) == group.list_commands(click.Context(group))
+
+
+def test_an_unknown_plug_in_is_listed_last_and_a_missing_one_is_left_out() -> None:
+    commands = [click.Command("get", help="Display objects. More text."), click.Command("extra", help="Do more.")]
+    group = LazyGroup("steer", commands=commands, sections={"Basic commands": ["get"], "Lab commands": ["lab"]})
+    output = CliRunner().invoke(group, ["--help"]).output
+    assert output.endswith("Basic commands:\n  get    Display objects.\n\nOther commands:\n  extra  Do more.\n")
+
+
+def test_running_a_command_imports_neither_other_commands_nor_plug_ins() -> None:
+    script = "import sys; from steersman_cli.main import run; run(['completion', 'fish']); print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", script], text=True).split()
+    assert "steersman_cli.commands.completion" in modules
+    assert not {"steersman_cli.commands.objects.get", "steersman_servers"} & set(modules)

@@ -1,0 +1,231 @@
+"""Projects as `docker-compose config` gives them, and the objects that they become."""
+
+import pytest
+
+from steersman_cli.compose._binds import DISPOSABLE
+from steersman_cli.compose.convert import PROJECT, SERVICE, convert
+from steersman_cli.compose.project import Project
+
+
+def converted(services, local=True, **more):
+    full = {name: {"image": "x", "networks": {"default": None}, **service} for name, service in services.items()}
+    return convert(Project("shop", {"name": "shop", "services": full, **more}, ()), local=local)
+
+
+def one(kind, made, name=None):
+    (found,) = [
+        document
+        for document in made.documents
+        if document["kind"] == kind and name in (None, document["metadata"]["name"])
+    ]
+    return found
+
+
+def pod_of(service, **more):
+    made = converted({"web": service}, **more)
+    return made.services["web"][-1]["spec"]["template"]["spec"]
+
+
+def container_of(service, **more):
+    return pod_of(service, **more)["containers"][0]
+
+
+def test_a_project_is_a_namespace_whose_services_are_found_by_name():
+    made = converted({"web": {"networks": {"default": {"aliases": ["www"]}}, "container_name": "shop_web"}})
+    assert made.namespace == "shop"
+    services = [document for document in made.documents if document["kind"] == "Service"]
+    assert [service["metadata"]["name"] for service in services] == ["web", "www", "shop-web"]
+    for service in services:
+        assert service["spec"]["clusterIP"] == "None"
+        assert service["spec"]["selector"] == {PROJECT: "shop", SERVICE: "web"}
+
+
+@pytest.mark.parametrize(
+    ("service", "kind", "policy"),
+    [
+        ({}, "Deployment", None),
+        ({"restart": "unless-stopped"}, "Deployment", None),
+        ({"restart": "no"}, "Job", "Never"),
+        ({"restart": "on-failure:3"}, "Deployment", None),
+        ({"deploy": {"mode": "global"}}, "DaemonSet", None),
+        ({"deploy": {"mode": "replicated-job"}}, "Job", "Never"),
+        ({"deploy": {"mode": "replicated-job", "restart_policy": {"condition": "on-failure"}}}, "Job", "OnFailure"),
+    ],
+)
+def test_how_often_a_service_runs_determines_its_kind(service, kind, policy):
+    workload = converted({"web": service}).services["web"][-1]
+    assert workload["kind"] == kind
+    assert workload["spec"]["template"]["spec"].get("restartPolicy") == policy
+
+
+def test_what_others_wait_for_to_end_runs_once():
+    waits = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
+    made = converted({"web": waits, "migrate": {}})
+    assert one("Job", made)["metadata"]["name"] == "migrate"
+    assert made.order == ("migrate", "web")
+
+
+def test_words_for_a_container_are_passed_on_as_they_are():
+    found = container_of(
+        {"entrypoint": ["sh", "-c"], "command": ["echo $(date) $HOME"], "environment": {"A": "$(B)", "C": None}}
+    )
+    assert found["command"] == ["sh", "-c"]
+    assert found["args"] == ["echo $$(date) $HOME"]
+    assert found["env"] == [{"name": "A", "value": "$$(B)"}]
+
+
+def test_a_health_check_determines_readiness():
+    found = container_of({"healthcheck": {"test": ["CMD-SHELL", "ok"], "interval": "1m30s", "retries": 2}})
+    assert found["readinessProbe"] == {
+        "exec": {"command": ["/bin/sh", "-c", "ok"]},
+        "periodSeconds": 90,
+        "timeoutSeconds": 30,
+        "failureThreshold": 2,
+    }
+    assert "readinessProbe" not in container_of({"healthcheck": {"test": ["NONE"]}})
+
+
+def test_limits_are_those_of_deploy_or_the_older_keys():
+    new = {"deploy": {"resources": {"limits": {"cpus": 0.5, "memory": "1024"}, "reservations": {"cpus": 0.1}}}}
+    assert container_of(new)["resources"] == {
+        "limits": {"cpu": "500m", "memory": "1024"},
+        "requests": {"cpu": "100m", "memory": "0"},
+    }
+    assert container_of({"cpus": 2, "mem_limit": "1024"})["resources"]["limits"] == {"cpu": "2000m", "memory": "1024"}
+
+
+def test_named_volumes_last_and_are_never_written_by_two_versions():
+    volume = {"type": "volume", "source": "my_data", "target": "/data"}
+    made = converted({"db": {"volumes": [volume]}}, volumes={"my_data": {"name": "shop_my_data"}})
+    assert one("PersistentVolumeClaim", made)["metadata"]["name"] == "my-data"
+    deployment = one("Deployment", made)
+    assert deployment["spec"]["strategy"] == {"type": "Recreate"}
+    assert deployment["spec"]["template"]["spec"]["volumes"][0]["persistentVolumeClaim"] == {"claimName": "my-data"}
+
+
+def test_files_of_this_machine_are_mounted_in_a_lab_and_copied_to_machines(tmp_path):
+    (tmp_path / "nginx.conf").write_text("listen 80")
+    bind = {"type": "bind", "source": str(tmp_path / "nginx.conf"), "target": "/etc/nginx.conf", "read_only": True}
+    assert pod_of({"volumes": [bind]})["volumes"][0]["hostPath"] == {"path": str(tmp_path / "nginx.conf")}
+    made = converted({"web": {"volumes": [bind]}}, local=False)
+    assert one("ConfigMap", made)["data"] == {"content": "listen 80"}
+    mount = one("Deployment", made)["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]
+    assert (mount["mountPath"], mount["subPath"]) == ("/etc/nginx.conf", "content")
+
+
+def test_a_folder_that_machines_do_not_see_is_reported(tmp_path):
+    (tmp_path / "main.py").touch()
+    bind = {"type": "bind", "source": str(tmp_path), "target": "/src"}
+    ((path, why),) = converted({"web": {"volumes": [bind]}}, local=False).left_out
+    assert path == ("services", "web", "volumes")
+    assert str(tmp_path) in why
+    assert "lost with the container" in why
+
+
+@pytest.mark.parametrize("local", [True, False])
+@pytest.mark.parametrize("deploy", [{}, {"update_config": {"order": "start-first"}}])
+def test_two_containers_never_write_to_one_bind_mount(tmp_path, local, deploy):
+    bind = {"type": "bind", "source": str(tmp_path / "data"), "target": "/var/lib/postgresql/data"}
+    made = converted({"db": {"volumes": [bind], "deploy": deploy}}, local=local)
+    spec = one("Deployment", made)["spec"]
+    assert spec["strategy"] == {"type": "Recreate"}
+    (term,) = spec["template"]["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+    assert term == {"topologyKey": "kubernetes.io/os", "labelSelector": spec["selector"]}
+    assert [path[-1] for path, _ in made.left_out] == (["order"] if deploy else [])
+
+
+def test_replicas_that_only_read_a_bind_mount_are_updated_without_downtime(tmp_path):
+    bind = {"type": "bind", "source": str(tmp_path), "target": "/srv", "read_only": True}
+    spec = one("Deployment", converted({"web": {"volumes": [bind], "scale": 2}}))["spec"]
+    assert spec["strategy"] == {"type": "RollingUpdate"}
+    assert "affinity" not in spec["template"]["spec"]
+
+
+@pytest.mark.parametrize(("target", "contents"), [("/anywhere", ".gitkeep"), ("/var/lib/mysql", "ibdata1")])
+def test_a_data_directory_becomes_one_claim_on_machines(tmp_path, target, contents):
+    (tmp_path / contents).touch()
+    writes = {"type": "bind", "source": str(tmp_path), "target": target}
+    reads = {**writes, "target": "/backup", "read_only": True}
+    made = converted({"backup": {"volumes": [reads]}, "db": {"volumes": [writes]}}, local=False)
+    claim = one("PersistentVolumeClaim", made)["metadata"]["name"]
+    for name in ("backup", "db"):
+        (volume,) = one("Deployment", made, name)["spec"]["template"]["spec"]["volumes"]
+        assert volume["persistentVolumeClaim"] == {"claimName": claim}
+    assert made.left_out == ()
+    assert ("not copied" in made.changed[0][1]) == (contents != ".gitkeep")
+
+
+def test_the_claim_of_a_bind_mount_is_the_same_in_every_checkout(tmp_path):
+    def claim_name(checkout, source):
+        bind = {"type": "bind", "source": str(tmp_path / checkout / source), "target": "/data"}
+        document = {"services": {"db": {"image": "x", "volumes": [bind]}}}
+        project = Project("shop", document, (tmp_path / checkout / "compose.yaml",))
+        return one("PersistentVolumeClaim", convert(project, local=False))["metadata"]["name"]
+
+    assert claim_name("mine", "db/data") == claim_name("yours", "db/data") != claim_name("mine", "db-data")
+
+
+def test_an_anonymous_volume_with_data_outlives_its_container():
+    mounts = [{"type": "volume", "target": target} for target in ("/data/db", "/app/node_modules")]
+    data, modules = converted({"web": {"volumes": mounts}}).shared
+    assert DISPOSABLE not in data["metadata"]["annotations"]
+    assert DISPOSABLE in modules["metadata"]["annotations"]
+
+
+def test_configs_and_secrets_are_files(tmp_path):
+    (tmp_path / "key").write_bytes(b"\xff\x00")
+    service = {"secrets": [{"source": "key", "target": "key"}], "configs": [{"source": "motd", "target": "/etc/motd"}]}
+    made = converted(
+        {"web": service}, secrets={"key": {"file": str(tmp_path / "key")}}, configs={"motd": {"content": "hi"}}
+    )
+    assert one("Secret", made)["data"] == {"content": "/wA="}
+    assert one("ConfigMap", made)["data"] == {"content": "hi"}
+    mounts = one("Deployment", made)["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]
+    assert {mount["mountPath"] for mount in mounts} == {"/run/secrets/key", "/etc/motd"}
+
+
+def test_ports_are_published_where_the_file_says():
+    port = {"mode": "ingress", "target": 80, "published": "8080", "protocol": "tcp"}
+    service = one("Service", converted({"web": {"ports": [port]}}), "web-published")
+    assert service["spec"]["type"] == "LoadBalancer"
+    assert service["spec"]["ports"] == [{"name": "port-0", "port": 8080, "targetPort": 80, "protocol": "TCP"}]
+
+
+def test_services_without_a_common_network_are_kept_apart():
+    apart = {
+        "web": {"networks": {"front": None}},
+        "db": {"networks": {"back": None}},
+        "api": {"networks": {"front": None, "back": None}},
+    }
+    policies = [document for document in converted(apart).documents if document["kind"] == "NetworkPolicy"]
+    assert {policy["metadata"]["name"] for policy in policies} == {"network-front", "network-back"}
+    assert not [
+        document for document in converted({"web": {}, "db": {}}).documents if document["kind"] == "NetworkPolicy"
+    ]
+
+
+def test_swarms_placement_becomes_affinity():
+    placement = {
+        "constraints": ["node.labels.disk == ssd", "node.hostname != node-1", "node.role == worker"],
+        "preferences": [{"spread": "node.labels.zone"}],
+        "max_replicas_per_node": 1,
+    }
+    pod = pod_of({"deploy": {"placement": placement}})
+    (term,) = pod["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
+    assert term["matchExpressions"] == [
+        {"key": "disk", "operator": "In", "values": ["ssd"]},
+        {"key": "kubernetes.io/hostname", "operator": "NotIn", "values": ["node-1"]},
+    ]
+    assert pod["topologySpreadConstraints"][0]["topologyKey"] == "zone"
+    assert "podAntiAffinity" in pod["affinity"]
+
+
+def test_start_first_has_new_containers_before_old_ones_go():
+    update = {"update_config": {"parallelism": 2, "order": "start-first"}}
+    strategy = one("Deployment", converted({"web": {"deploy": update}}))["spec"]["strategy"]
+    assert strategy["rollingUpdate"] == {"maxSurge": 2, "maxUnavailable": 0}
+
+
+def test_what_has_no_counterpart_is_named_with_its_place():
+    made = converted({"web": {"logging": {"driver": "syslog"}, "group_add": ["audio"], "cgroup_parent": ""}})
+    assert [path for path, _ in made.left_out] == [("services", "web", "logging"), ("services", "web", "group_add")]

@@ -1,0 +1,88 @@
+import pytest
+
+from steersman_cli.compose.convert import convert
+from steersman_cli.compose.project import Project, ProjectError, load
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("COMPOSE_FILE", raising=False)
+    return tmp_path
+
+
+def test_files_are_read_as_docker_reads_them(folder):
+    (folder / ".env").write_text("TAG=v2\n")
+    (folder / "compose.yaml").write_text(
+        'services:\n  web:\n    image: web:${TAG}\n    command: ["sh", "-c", "echo $$HOME"]\n'
+    )
+    (folder / "compose.override.yaml").write_text("services:\n  web:\n    logging: {driver: none}\n")
+    project = load()
+    assert project.services["web"]["image"] == "web:v2"
+    assert project.services["web"]["command"] == ["sh", "-c", "echo $HOME"]
+    assert project.line("services", "web", "image") == "compose.yaml:3"
+    assert project.line("services", "web", "logging") == "compose.override.yaml:3"
+    assert project.line("services", "web", "nowhere") == ""
+
+
+def test_a_secret_may_be_a_variable_of_the_env_file(folder):
+    (folder / "compose.yaml").write_text(
+        "services: {a: {image: a, secrets: [p]}}\nsecrets: {p: {environment: DB_PASSWORD}}\n"
+    )
+    with pytest.raises(ProjectError, match="DB_PASSWORD, which is not set"):
+        convert(load(), local=True)
+    (folder / ".env").write_text("DB_PASSWORD='open sesame'\n")
+    secret = next(one for one in convert(load(), local=True).shared if one["kind"] == "Secret")
+    assert secret["data"] == {"content": "b3BlbiBzZXNhbWU="}
+
+
+def test_a_bad_file_is_refused_with_its_place(folder):
+    (folder / "compose.yaml").write_text("services:\n  web: [\n")
+    with pytest.raises(ProjectError, match="yaml"):
+        load()
+
+
+def test_a_project_without_services_is_empty():
+    assert Project("x", {"services": None}, ()).services == {}
+
+
+@pytest.mark.parametrize(
+    ("files", "words"),
+    [
+        ({"compose.yaml": b"services:\n\tweb: !reset {}\n"}, r"compose.yaml: line 2, column 1: a tab"),
+        ({"compose.yaml": b"services: {w\xe9b: {image: a}}\n"}, "compose.yaml: it is not UTF-8"),
+        ({"web.env": b"# settings\rA=1\r"}, "web.env: line 1 ends with a carriage return"),
+        ({".env": b"A=1\nB=2\rC=3\n"}, r"\.env: line 2 ends with a carriage return"),
+    ],
+)
+def test_mistakes_in_the_text_are_explained(folder, files, words):
+    valid = {"compose.yaml": b"services: {web: {image: a, env_file: web.env}}", "web.env": b"# caf\xe9\r\nA=1\r\n"}
+    for name, data in (valid | files).items():
+        (folder / name).write_bytes(data)
+    with pytest.raises(ProjectError, match=words):
+        load()
+
+
+def test_keys_from_anchors_and_other_files_have_a_line(folder):
+    (folder / "other.yaml").write_text("services:\n  db:\n    image: a\n    pids_limit: 5\n")
+    (folder / "compose.yaml").write_text(
+        "include: [other.yaml]\nx-a: &a\n  pids_limit: 5\nservices:\n  web: {<<: *a, image: a}\n"
+        "  heir:\n    extends: web\n  tool: {image: a, profiles: [tools]}\n"
+    )
+    project = load()
+    lines = [project.line("services", name, "pids_limit") for name in ("db", "web", "heir")]
+    assert lines == ["other.yaml:4", "compose.yaml:3", "compose.yaml:7"]
+    assert list(project.inactive) == ["tool"]
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("restart: allways", "compose.yaml:4: services.a.restart: 'allways' is not one of no, always"),
+        ("enviroment: {A: b}", "compose.yaml:4: unknown key services.a.enviroment"),
+    ],
+)
+def test_a_misspelling_is_refused_with_its_line(folder, line, message):
+    (folder / "compose.yaml").write_text(f"services:\n  a:\n    image: a\n    {line}\n")
+    with pytest.raises(ProjectError, match=message):
+        load()

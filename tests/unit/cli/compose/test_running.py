@@ -1,0 +1,83 @@
+"""Decisions about containers that are in the cluster."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from steersman import streams
+from steersman.types import Pod
+from steersman_cli.compose import _states
+from steersman_cli.compose.convert import CONFIG_HASH, convert
+from steersman_cli.compose.project import Project
+from steersman_cli.compose.running import ProjectRunner, StartError
+
+RUNNING = {"state": {"running": {}}, "started": True}
+CRASHED = {"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"exitCode": 3}}}
+EXITED = {"state": {"terminated": {"exitCode": 3}}}
+
+
+def project(**service):
+    return Project("p", {"services": {"db": {"image": "x", **service}}}, ())
+
+
+def workload(**service):
+    return convert(project(**service), local=False).services["db"][-1]
+
+
+def pod_of(owner, status, **conditions):
+    reported = [{"type": f"steersman.io/{kind}", "status": "False", "reason": why} for kind, why in conditions.items()]
+    statuses = [{"name": "db", **status}]
+    template = owner["spec"]["template"]
+    return Pod.from_dict(
+        template | {"status": {"phase": "Running", "containerStatuses": statuses, "conditions": reported}}
+    )
+
+
+@pytest.mark.parametrize(
+    ("restart", "status", "summary"),
+    [
+        ("always", CRASHED, "restarting (3)"),
+        ("always", EXITED, "restarting (3)"),
+        ("", EXITED, "exited (3)"),
+        ("", RUNNING, "running"),
+    ],
+)
+def test_a_container_has_dockers_state(restart, status, summary):
+    assert _states.Container(pod_of(workload(restart=restart), status)).summary == summary
+
+
+def test_only_those_who_wait_for_health_fail_with_an_unhealthy_service():
+    owner = workload()
+    service = _states.Service(owner, (_states.Container(pod_of(owner, RUNNING, Healthy="Unhealthy")),))
+    assert _states.meets(service, "service_started")
+    with pytest.raises(_states.UnmetError, match="is unhealthy"):
+        _states.meets(service, "service_healthy")
+
+
+def test_a_container_of_the_previous_configuration_does_not_count():
+    old = _states.Container(pod_of(workload(user="old"), RUNNING))
+    assert not _states.meets(_states.Service(workload(user="new"), (old,)), "service_started")
+
+
+def test_who_needs_its_work_waits_for_the_end_of_a_job():
+    job = workload(restart="no")
+    containers = (_states.Container(pod_of(job, RUNNING)),)
+    assert not _states.meets(_states.Service(job, containers), "service_completed_successfully")
+    job["status"] = {"conditions": [{"type": "Complete", "status": "True"}]}
+    assert _states.meets(_states.Service(job, containers), "service_completed_successfully")
+
+
+@pytest.mark.parametrize("anonymous", [False, True])
+async def test_data_that_an_earlier_version_left_in_a_container_is_not_dropped(tmp_path, monkeypatch, anonymous):
+    old = workload(volumes=[{"type": "volume", "target": "/www"}], scale=2) if anonymous else workload()
+    del old["metadata"]["annotations"], old["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH]
+    client = AsyncMock()
+    existing = {"deployments": [old], Pod: [pod_of(old, RUNNING)]}
+    client.list.side_effect = lambda kind, *_, **__: SimpleNamespace(items=existing.get(kind, []))
+    monkeypatch.setattr(streams, "run", AsyncMock(return_value=streams.Completed(0, b"index.html\n", b"")))
+    mount = {"type": "volume"} if anonymous else {"type": "bind", "source": str(tmp_path)}
+    new = project(volumes=[mount | {"target": "/www"}])
+    with pytest.raises(StartError, match="keeps /www inside its container"):
+        await ProjectRunner(client, "p", "p", print).up(convert(new, local=False), new, (), 1)
+    client.apply.assert_not_called()

@@ -1,0 +1,63 @@
+"""Which volumes are orphaned or missing, and which keep a node from being removed."""
+
+import pytest
+
+from steersman_cli.volumes import recovery, removal
+from steersman_cli.volumes.listing import HOSTNAME, Listing, compare
+from steersman_common.localvolumes import DATA_MISSING, PROBLEM
+
+NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
+
+
+def stored(name, node="n1", phase="Bound", policy="Delete", annotations=None):
+    term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [f"{node}.lan"]}]}
+    return {
+        "metadata": {"name": name, "uid": f"uid-{name}", "annotations": annotations or {}},
+        "spec": {
+            "capacity": {"storage": "1Gi"},
+            "claimRef": {"namespace": "shop", "name": f"claim-{name}"},
+            "local": {"path": f"/v/{name}"},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+            "persistentVolumeReclaimPolicy": policy,
+        },
+        "status": {"phase": phase},
+    }
+
+
+def test_the_store_is_compared_with_the_disks():
+    volumes = [stored("a"), stored("b", annotations={PROBLEM: DATA_MISSING}), stored("c", node="gone")]
+    listed = compare(volumes, NODES, {"n1": [{"path": "/v/a"}, {"path": "/v/d", "claim": "shop/old"}]})
+    assert {volume.name: volume.status for volume in listed} == {
+        "a": "Bound",
+        "b": "Missing",
+        "c": "Missing",
+        "d": "Orphaned",
+    }
+    assert recovery.select(listed, "old", "shop", orphans_first=True).name == "d"
+    with pytest.raises(recovery.VolumeError, match="no local volume"):
+        recovery.select(listed, "old", "default", orphans_first=True)
+
+
+@pytest.mark.parametrize(
+    ("description", "orphaned"), [({"uid": "uid-a"}, False), ({}, False), ({"uid": "earlier"}, True)]
+)
+def test_a_volume_that_another_node_sees_too_is_no_orphan_but_an_outdated_copy_is(description, orphaned):
+    listed = compare([stored("a")], NODES, {"n2": [{"path": "/v/a", **description}]})
+    assert ("Orphaned" in [volume.status for volume in listed]) == orphaned
+
+
+@pytest.mark.parametrize(
+    ("volumes", "on_disk", "refused"),
+    [
+        ([stored("a")], [], True),
+        ([stored("a", phase="Released", policy="Retain")], [], True),
+        ([], [{"path": "/v/a"}], True),
+        ([stored("a", phase="Released")], [{"path": "/v/a"}], False),
+        ([stored("a", annotations={PROBLEM: DATA_MISSING})], [], False),
+    ],
+)
+def test_a_node_with_data_is_not_removed(volumes, on_disk, refused):
+    listing = Listing(compare(volumes, NODES, {"n1": on_disk}), {})
+    refusal, check = removal.refusal("n1", listing, "--flag"), removal.refusal("n1", listing, "")
+    assert (check.startswith("Removing n1 would delete") and "add --delete-volumes to" in check) == refused
+    assert ("\n  a " in refusal and "--flag" in refusal) if refused else refusal == ""
