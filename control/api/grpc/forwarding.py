@@ -1,14 +1,14 @@
-"""Forwarding: calls that only the leader can answer go there from whichever member they came to.
+"""Forwards the calls that only the leader can serve.
 
-A member that leads answers them itself. One that does not carries them over one kept channel, with its own certificate
-and the caller's identity, which the leader trusts because it comes from a member. Writes of single objects share a
-stream (`forwarding_client`); what is large or rare is a call of its own. While there is no leader the call waits,
-within its deadline and `LEADERLESS_S`, for one to be elected.
+The leader handles such calls itself. Any other member sends them over a persistent channel, with its own certificate
+and the caller's identity. The leader trusts that identity because it comes from a member. Writes of single objects
+share a stream (`forwarding_client`), while large or rare requests are unary calls. Without a leader, a call waits for
+an election, within its deadline and `LEADERLESS_S`.
 
-What was certainly not done is tried again: nobody led, or the leader was never reached. A call that broke on its way
-back may have been done. Then it is repeated only if that does no harm: reads, deletions, manifests, patches that set
-values, and creations, which carry an identity (`request_id`) by which the next leader recognizes them. The rest is
-answered with Timeout, and the client has to check the outcome.
+A call is retried if it certainly had no effect: there was no leader, or the leader was never reached. A call whose
+response was lost may have taken effect. It is retried only if it is idempotent: reads, deletes, applies, patches that
+set values, and creates, which the next leader recognizes by their `request_id`. Other calls fail with Timeout, and the
+client has to check the outcome.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common.cancellation import is_cancelled
 
 DEFAULT_DEADLINE_S: Final = 30.0  # of calls whose client set none
-MARGIN_S: Final = 0.05  # kept back from the deadline, so that the answer "timeout" still arrives
+MARGIN_S: Final = 0.05  # subtracted from the deadline, so that the Timeout error still reaches the client
 OLD_CHANNEL_S: Final = 30.0  # how long calls under way may still use the channel to a former leader
 # How long a call waits at a member that knows no leader. Elections take about a second; longer than this the member is
 # more likely cut off, or was removed and does not know it, and the caller does better to ask another one.
@@ -117,8 +117,8 @@ class LeaderClient:
 
         `request`: the message, or a function that builds it, for callers whose `local` does not need it.
         """
-        led = self._clock.monotonic()  # when a leader was known last
-        deadline = led + (DEFAULT_DEADLINE_S if timeout is None else timeout) - MARGIN_S
+        leader_seen_at = self._clock.monotonic()
+        deadline = leader_seen_at + (DEFAULT_DEADLINE_S if timeout is None else timeout) - MARGIN_S
         if method in _CREATES:
             caller = caller if caller.request_id else identified(caller, self._entropy.uid())
         pause, repeated = FIRST_PAUSE_S, False
@@ -143,15 +143,18 @@ class LeaderClient:
                 problem = no_leader(self._leadership.leader, str(broken))
             if problem.reason != "ServiceUnavailable" or caller.via:
                 raise problem  # a member that forwarded here tries again itself
-            pause = await self._pause(changed, pause, min(deadline, led + LEADERLESS_S), problem)
+            pause = await self._pause(changed, pause, min(deadline, leader_seen_at + LEADERLESS_S), problem)
             if self._leadership.leader:
-                led = self._clock.monotonic()
+                leader_seen_at = self._clock.monotonic()
 
     async def _pause(self, changed: asyncio.Event, pause: float, deadline: float, problem: ApiError) -> float:
-        """Wait for another leader, or a little. Raises the problem when the deadline would pass."""
-        left = deadline - self._clock.monotonic()
+        """Back off before a retry, or until the leader changes. Return the next pause.
+
+        Raises `problem` if the deadline would pass.
+        """
+        remaining_s = deadline - self._clock.monotonic()
         wait = pause * (0.5 + self._entropy.jitter() / 2)
-        if wait >= left:
+        if wait >= remaining_s:
             raise problem
         with suppress(TimeoutError):
             async with asyncio.timeout(wait):
@@ -159,15 +162,17 @@ class LeaderClient:
         return min(pause * 2, MAX_PAUSE_S)
 
     async def _forward(self, service: str, method: str, request: Message, caller: Caller, deadline: float) -> Any:
-        left = deadline - self._clock.monotonic()
-        if left <= 0:
+        remaining_s = deadline - self._clock.monotonic()
+        if remaining_s <= 0:
             raise ApiError("Timeout", f"{method} timed out waiting for a leader", retry_after=1)
         try:
             if method in RESPONSES and request.ByteSize() <= CALL_BYTES:
                 repeatable = _is_repeatable(method, request)
-                answer = await self._forwarding_client().call(method, request, caller, left, repeatable=repeatable)
+                response = await self._forwarding_client().call(
+                    method, request, caller, remaining_s, repeatable=repeatable
+                )
             else:
-                answer = await self._alone(service, method, request, caller, left)
+                response = await self._call_unary(service, method, request, caller, remaining_s)
         except ApiError as problem:
             metrics.FORWARDED.labels(method, problem.reason).inc()
             raise
@@ -175,19 +180,19 @@ class LeaderClient:
             metrics.FORWARDED.labels(method, "ServiceUnavailable").inc()
             raise
         metrics.FORWARDED.labels(method, "OK").inc()
-        return answer
+        return response
 
-    async def _alone(self, service: str, method: str, request: Message, caller: Caller, left: float) -> Any:
-        """A unary call to the leader. Raises ApiError, BrokenError."""
+    async def _call_unary(self, service: str, method: str, request: Message, caller: Caller, remaining_s: float) -> Any:
+        """Make a unary call to the leader. Raises ApiError, BrokenError."""
         call = getattr(self._stub(service), method)
         metadata = forwarded_metadata(caller, caller.request_id)
         try:
-            return await call(request, timeout=left, metadata=metadata)
+            return await call(request, timeout=remaining_s, metadata=metadata)
         except asyncio.CancelledError:
             if is_cancelled():
                 raise
-            # gRPC says so when the channel was closed under the call; passed on, it would end our own caller
-            # unanswered.
+            # gRPC raises CancelledError when the channel is closed during a call. If it propagated, our own caller
+            # would get no response.
             raise BrokenError("the connection to the leader was closed", never_sent=False) from None
         except grpc.aio.AioRpcError as error:
             problem = ApiError.from_rpc(error)
@@ -199,7 +204,7 @@ class LeaderClient:
             raise BrokenError(f"the leader could not be reached: {error.details()}", never_sent=never_sent) from None
 
     def channel(self) -> grpc.aio.Channel | None:
-        """The channel to the leader, for streams; None when this member leads, or none is known."""
+        """Return the channel to the leader, for streams; None when this member leads, or none is known."""
         if self._leadership.is_self:
             return None
         try:
@@ -208,7 +213,7 @@ class LeaderClient:
             return None
 
     def new_channel(self, address: str) -> grpc.aio.Channel:
-        """A channel to any member, with this member's current certificate."""
+        """Open a channel to any member, with this member's current certificate."""
         return grpc.aio.secure_channel(address, self._credentials(), options=CHANNEL_OPTIONS)
 
     async def close(self) -> None:
@@ -231,12 +236,12 @@ class LeaderClient:
         if not address:
             raise no_leader("", f"the address of {leader} is not known yet" if leader else "")
         if self._channel is None or address != self._address:
-            self._leave()
+            self._retire_channel()
             self._address = address
             self._channel = self.new_channel(address)
         return self._channel
 
-    def _leave(self) -> None:
+    def _retire_channel(self) -> None:
         """Close the channel to a former leader once its calls have ended."""
         if self._channel is not None:
             self._closing = [task for task in self._closing if not task.done()]
@@ -253,9 +258,7 @@ class LeaderClient:
         return self._client
 
     async def _retire_deposed(self, client: ForwardingClient, leader: str) -> None:
-        """Do not let calls wait for a leader that was deposed: one that is cut off would keep them until their
-        deadlines.
-        """
+        """Retire a client when its leader is deposed. A partitioned leader would hold the calls until their deadlines."""
         while True:
             changed = self._leadership.changed
             if client.broken or self._leadership.leader not in ("", leader):
@@ -279,7 +282,7 @@ def _is_repeatable(method: str, request: object) -> bool:
 
 
 def _was_done(method: str, request: object, error: ApiError) -> bool:
-    """Whether a refusal of a repeated call shows that the first try had done it."""
+    """Return whether a refusal of a repeated call shows that the first try had done it."""
     return method == "Delete" and error.reason == "NotFound" and isinstance(request, pb.DeleteRequest)
 
 

@@ -1,14 +1,14 @@
-"""The member's end of the stream on which writes travel to the leader, many to a message.
+"""The client side of the stream that forwards writes to the leader in batches.
 
-A unary gRPC call costs about 0.1 ms of processor time at each end, a message on an open stream a third of that, however
-many writes it holds. So calls that come while a message is being written gather and leave together with the next, and
-the answers come back in the same way: the busier a member is, the less a write costs. While the leader is busy with
-earlier calls, the next message waits a moment for more calls (`PACE_S`, `FULL_BATCH_SIZE`): at the leader it would wait for the
-next log entry anyway. A call that comes when none is under way leaves at once.
+A unary gRPC call costs about 0.1 ms of CPU time at each end, a message on an open stream a third of that, however many
+writes it holds. So the calls that arrive while a message is being written are batched into the next message, and
+responses are batched likewise: the busier a member is, the less a write costs. While the leader is busy with earlier
+calls, the next message waits a moment for more calls (`PACE_S`, `FULL_BATCH_SIZE`): at the leader it would wait for the
+next log entry anyway. A call is sent at once if no other is in flight.
 
 A client serves one leader, over a channel that it does not own. When its stream breaks, every call on it fails with
-`BrokenError` (`never_sent` marks those that certainly were not done), and its owner makes another. When another member
-leads, `retire` gives what was sent a moment to be answered by the old leader, which knows best what became of it.
+`BrokenError` (`never_sent` marks those that certainly were not done), and the owner creates a new client. When another
+member leads, `retire` waits briefly for the old leader's responses, because it knows best how its calls ended.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from steersman.v1 import objects_pb2 as pb
 
 # A request larger than this goes alone, as a unary call: small ones must not wait behind it.
 CALL_BYTES: Final = 256 << 10
-# What is gathered into one message: parsing it holds up the leader's loop for under a ms.
+# The size of one batch. Parsing it blocks the leader's event loop for less than a millisecond.
 MESSAGE_BYTES: Final = 1 << 20
 CONNECT_TIMEOUT_S: Final = 2.0
 # While calls are in flight, the next message waits for responses, for this many calls, or for this long. With 64
@@ -48,7 +48,7 @@ RESPONSES: Final[Mapping[str, type[Message]]] = dict.fromkeys(
 
 
 class BrokenError(Exception):
-    """The connection failed; `never_sent`: before anything of the call left."""
+    """The connection failed. `never_sent` means that no part of the call was sent."""
 
     def __init__(self, message: str, *, never_sent: bool) -> None:
         super().__init__(message)
@@ -61,13 +61,13 @@ class ForwardingClient:
     def __init__(self, channel: grpc.aio.Channel) -> None:
         self._channel = channel
         self._number = 0
-        self._written = 0  # the newest call that may have left
+        self._written = 0  # the number of the newest call that may have been sent
         self._queue: deque[fpb.Call] = deque()
         self._waiting: dict[int, asyncio.Future[fpb.Answer]] = {}
-        self._repeatable: set[int] = set()  # of the waiting calls, those that the next leader can be asked for
+        self._repeatable: set[int] = set()  # the waiting calls that can be retried on the next leader
         self._silent_since = 0.0  # the loop's time since which calls have been waiting without any answer
         self._wake = asyncio.Event()
-        self._enough = asyncio.Event()  # set when the queued calls need not wait for more
+        self._batch_ready = asyncio.Event()  # set when the queued calls need not wait for more
         self._paced_until = 0.0  # the loop's time
         self._ending = False
         self._loop = asyncio.get_running_loop()
@@ -101,17 +101,17 @@ class ForwardingClient:
         )
         self._wake.set()
         if len(self._queue) >= FULL_BATCH_SIZE:
-            self._enough.set()
+            self._batch_ready.set()
         if not self._waiting:
             self._silent_since = self._loop.time()
         if repeatable:
             self._repeatable.add(number)
         answered = self._waiting[number] = self._loop.create_future()
-        late = self._loop.call_later(timeout, _too_late, answered, method)  # a third of what asyncio.timeout costs
+        timer = self._loop.call_later(timeout, _time_out, answered, method)  # a third of what asyncio.timeout costs
         try:
             answer = await answered
         finally:
-            late.cancel()
+            timer.cancel()
             del self._waiting[number]
             self._repeatable.discard(number)
         for key, value in answer.annotations.items():
@@ -134,27 +134,27 @@ class ForwardingClient:
         await self.close()
 
     async def close(self) -> None:
-        """End the stream; what waits on it fails."""
+        """Close the stream, and fail the waiting calls."""
         self._task.cancel()
         await asyncio.gather(self._task, return_exceptions=True)
 
     # --- the stream ---
 
     async def _run(self) -> None:
-        why = "the connection to the leader was closed"
+        reason = "the connection to the leader was closed"
         call = rpc.ForwardingStub(self._channel).Carry()
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await call.wait_for_connection()
-            why = await _first_problem(self._write(call), self._read(call))
+            reason = await _first_problem(self._write(call), self._read(call))
         except grpc.aio.AioRpcError as error:
-            why = f"the leader could not be reached: {error.details()}"
+            reason = f"the leader could not be reached: {error.details()}"
         except TimeoutError:
-            why = f"the leader could not be reached within {CONNECT_TIMEOUT_S:g} s"
+            reason = f"the leader could not be reached within {CONNECT_TIMEOUT_S:g} s"
         finally:
             self._ending = True
             call.cancel()
-            self._fail(why, self._waiting)
+            self._fail(reason, self._waiting)
 
     async def _write(self, call: Any) -> None:
         while True:
@@ -162,21 +162,21 @@ class ForwardingClient:
                 self._wake.clear()
                 await self._wake.wait()
             if self._written and len(self._waiting) > len(self._queue) and self._loop.time() < self._paced_until:
-                await self._let_others_join()
-            await call.write(self._gathered())
+                await self._wait_for_batch()
+            await call.write(self._next_batch())
             self._paced_until = self._loop.time() + PACE_S
 
-    async def _let_others_join(self) -> None:
+    async def _wait_for_batch(self) -> None:
         """Wait until enough calls have gathered, or the time is up."""
-        self._enough.clear()
+        self._batch_ready.clear()
         if len(self._queue) < FULL_BATCH_SIZE:
-            timer = self._loop.call_at(self._paced_until, self._enough.set)
+            timer = self._loop.call_at(self._paced_until, self._batch_ready.set)
             try:
-                await self._enough.wait()
+                await self._batch_ready.wait()
             finally:
                 timer.cancel()
 
-    def _gathered(self) -> fpb.Calls:
+    def _next_batch(self) -> fpb.Calls:
         calls: list[fpb.Call] = []
         size = 0
         while self._queue and size < MESSAGE_BYTES:
@@ -190,32 +190,32 @@ class ForwardingClient:
     async def _read(self, call: Any) -> None:
         while (message := await call.read()) is not grpc.aio.EOF:
             self._silent_since = self._loop.time()
-            self._enough.set()  # the leader has finished a round: the queued calls can join the next
+            self._batch_ready.set()  # the leader has finished a round: the queued calls can join the next
             for answer in message.answers:
                 answered = self._waiting.get(answer.number)
                 if answered is not None and not answered.done():
                     answered.set_result(answer)
 
-    def _fail(self, why: str, numbers: Iterable[int]) -> None:
-        """End these waiting calls."""
+    def _fail(self, reason: str, numbers: Iterable[int]) -> None:
+        """Fail these waiting calls with BrokenError."""
         for number in numbers:
             answered = self._waiting[number]
             if not answered.done():
-                answered.set_exception(BrokenError(why, never_sent=number > self._written))
+                answered.set_exception(BrokenError(reason, never_sent=number > self._written))
 
 
-def _too_late(answered: asyncio.Future[fpb.Answer], method: str) -> None:
+def _time_out(answered: asyncio.Future[fpb.Answer], method: str) -> None:
     if not answered.done():
         message = f"the leader did not respond to {method} in time: it may or may not have completed"
         answered.set_exception(ApiError("Timeout", message, retry_after=1))
 
 
-async def _first_problem(*works: Awaitable[None]) -> str:
+async def _first_problem(*directions: Awaitable[None]) -> str:
     """Run the two directions of a stream until either ends; return the reason.
 
     gRPC may end them by CancelledError, which a task group would take for a cancellation from outside.
     """
-    tasks = [asyncio.ensure_future(work) for work in works]
+    tasks = [asyncio.ensure_future(direction) for direction in directions]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         for task in tasks:

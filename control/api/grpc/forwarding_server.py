@@ -1,7 +1,7 @@
 """The leader's end of the streams on which the other members bring their clients' writes (see `forwarding_client`).
 
-Every write is a task of its own, as if it had come by a separate call: it has its caller, its deadline, its outcome
-and its place in the metrics, and a slow one holds up none. Answers that are ready together leave in one message.
+Every write is a task of its own, as if it had come by a separate call: it has its caller, its deadline, its outcome and
+its place in the metrics, and a slow one delays no other. Answers that are ready together leave in one message.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class ForwardingServicer(rpc.ForwardingServicer):
             self._streams.discard(stream)
 
     def close(self) -> None:
-        """Read no more calls. For a member that stops: streams would otherwise hold its server up."""
+        """Stop reading calls. Open streams would otherwise delay the server's shutdown."""
         for stream in self._streams:
             stream.close()
 
@@ -104,7 +104,7 @@ class _Stream:
                 await asyncio.gather(writing, return_exceptions=True)
                 await writer.drained()
                 while self._answers:
-                    await writer.write(self._gathered())
+                    await writer.write(self._next_batch())
         finally:
             for task in (self._reading, writing, *self._running):
                 task.cancel()
@@ -115,7 +115,7 @@ class _Stream:
         loop = asyncio.get_running_loop()
         while (message := await context.read()) is not grpc.aio.EOF:
             for call in message.calls:
-                task = loop.create_task(self._carry_out(call))
+                task = loop.create_task(self._handle(call))
                 self._running.add(task)
                 task.add_done_callback(self._running.discard)
 
@@ -124,9 +124,9 @@ class _Stream:
             if not self._answers:
                 self._wake.clear()
                 await self._wake.wait()
-            await writer.write(self._gathered())
+            await writer.write(self._next_batch())
 
-    def _gathered(self) -> fpb.Answers:
+    def _next_batch(self) -> fpb.Answers:
         size = count = 0
         while count < len(self._answers) and size < MESSAGE_BYTES:
             size += len(self._answers[count].response)
@@ -134,11 +134,11 @@ class _Stream:
         answers, self._answers = self._answers[:count], self._answers[count:]
         return fpb.Answers(answers=answers)
 
-    async def _carry_out(self, call: fpb.Call) -> None:
+    async def _handle(self, call: fpb.Call) -> None:
         started = self._clock.monotonic()
         code = "OK"
         answer = fpb.Answer(number=call.number)
-        noted = audit.gather()
+        audit_annotations = audit.gather()
         deadline = _Deadline(call.timeout_ms / 1000)
         try:
             answer.response = (await self._respond(call)).SerializeToString()
@@ -146,8 +146,10 @@ class _Stream:
             if not deadline.passed:
                 raise
             code = "Timeout"
-            late = ApiError("Timeout", f"{call.method} timed out: it may or may not have completed", retry_after=1)
-            answer.error = late.to_proto().SerializeToString()
+            timeout_error = ApiError(
+                "Timeout", f"{call.method} timed out: it may or may not have completed", retry_after=1
+            )
+            answer.error = timeout_error.to_proto().SerializeToString()
         except ApiError as error:
             code = error.reason
             answer.error = error.to_proto().SerializeToString()
@@ -158,19 +160,19 @@ class _Stream:
             answer.error = problem.to_proto().SerializeToString()
         finally:
             deadline.cancel()
-        answer.annotations.update(noted)
+        answer.annotations.update(audit_annotations)
         metrics.observe("grpc", call.method, code, self._clock.monotonic() - started)
         self._answers.append(answer)
         self._wake.set()
 
     async def _respond(self, call: fpb.Call) -> Message:
-        found = self._methods.get(call.method)
-        if found is None:
+        method = self._methods.get(call.method)
+        if method is None:
             raise ApiError(
                 "MethodNotAllowed",
                 f"the leader does not support the method {call.method}: it may be running an older version",
             )
-        kind, handler = found
+        request_type, handler = method
         caller = Caller(
             call.user,
             frozenset(call.groups),
@@ -179,7 +181,7 @@ class _Stream:
             uid=call.uid,
             extra={attribute.name: tuple(attribute.values) for attribute in call.extra},
         )
-        return await handler(kind.FromString(call.request), caller)
+        return await handler(request_type.FromString(call.request), caller)
 
 
 class _Deadline:
@@ -190,13 +192,13 @@ class _Deadline:
     def __init__(self, seconds: float) -> None:
         self.passed = False
         self._task = asyncio.current_task()
-        self._timer = asyncio.get_running_loop().call_later(seconds, self._pass)
+        self._timer = asyncio.get_running_loop().call_later(seconds, self._expire)
 
     def cancel(self) -> None:
-        """The task has done its work."""
+        """Cancel the timer."""
         self._timer.cancel()
 
-    def _pass(self) -> None:
+    def _expire(self) -> None:
         assert self._task is not None
         self.passed = True
         self._task.cancel()

@@ -18,7 +18,7 @@ Handler = Callable[[Any, Caller], Awaitable[Any]]
 
 
 def seated(method: str, handler: Handler, flows: FlowControl, registry: Registry) -> Handler:
-    """The handler of a method, for callers that need a seat first."""
+    """Wrap a handler so that each call holds a flow control seat while it runs."""
 
     async def answer(request: Any, caller: Caller) -> Any:
         if caller.via or caller.is_member or caller.node or MASTERS in caller.groups:
@@ -37,13 +37,13 @@ def seated(method: str, handler: Handler, flows: FlowControl, registry: Registry
 
 
 def _flow(method: str, request: Any, caller: Caller, flows: FlowControl, registry: Registry) -> Flow | None:
-    """The flow of a call; a batch has that of its first write."""
-    attributes = next((one for one, _ in attributes_of(method, request, caller, registry)), None)
+    """Return a call's flow. A batch is classified by its first write."""
+    attributes = next((first for first, _ in attributes_of(method, request, caller, registry)), None)
     if attributes is None:
         return None
     if not attributes.resource:
         return flows.of_path(caller, attributes.verb, attributes.path)
-    place = RequestInfo(
+    info = RequestInfo(
         attributes.group,
         attributes.version,
         attributes.resource,
@@ -51,4 +51,4 @@ def _flow(method: str, request: Any, caller: Caller, flows: FlowControl, registr
         attributes.name,
         attributes.subresource,
     )
-    return flows.of_resource(caller, attributes.verb, place)
+    return flows.of_resource(caller, attributes.verb, info)

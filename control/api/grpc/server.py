@@ -1,9 +1,9 @@
 """The member's gRPC ports, with mutual TLS.
 
-Two of them, because a gRPC server in Python either demands a client certificate on a port or does not look at any: the
-main one demands a certificate of the cluster's CA; the bootstrap one serves `NodeBootstrap` only, to hosts that have a
-join token and no certificate yet. Garbage, foreign and expired certificates end in the TLS handshake, before any code
-here. Users who have a token instead of a certificate call through the REST port (`BridgedServer`).
+There are two ports, because a gRPC server in Python either demands a client certificate on a port or does not look at
+any: the main one demands a certificate of the cluster's CA; the bootstrap one serves `NodeBootstrap` only, to hosts
+that have a join token and no certificate yet. Garbage, foreign and expired certificates end in the TLS handshake,
+before any code here. Users who have a token instead of a certificate call through the REST port (`BridgedServer`).
 
 The server's certificate is read again when its file changes, at the next handshake, so renewal needs no restart.
 """
@@ -68,10 +68,10 @@ class ListenError(Exception):
 
 
 class _Services:
-    """A server, for the generated code that adds a service to it: by name, and not each method by itself as well.
+    """Wraps a server so that generated code registers only whole services, not each method as well.
 
-    gRPC waits for every method that was added by itself in a future of its own, and goes through all of these at each
-    call; we have fifty.
+    gRPC keeps a future for every individually registered method, and scans all of them on each call. We have about
+    fifty methods.
     """
 
     def __init__(self, server: grpc.aio.Server) -> None:
@@ -127,7 +127,7 @@ class BridgedServer:
         try:
             self._server.add_insecure_port(address)
         except RuntimeError as error:
-            raise ListenError(f"cannot listen on {address}: {_plain(error)}") from None
+            raise ListenError(f"cannot listen on {address}: {_listen_problem(error)}") from None
 
     async def start(self) -> None:
         """Serve."""
@@ -142,37 +142,37 @@ def _listen(server: grpc.aio.Server, address: str, credentials: grpc.ServerCrede
     try:
         port: int = server.add_secure_port(address, credentials)
     except RuntimeError as error:
-        raise ListenError(f"cannot listen on {address}: {_plain(error)}") from None
+        raise ListenError(f"cannot listen on {address}: {_listen_problem(error)}") from None
     if not port:
         raise ListenError(f"cannot listen on {address}: is the port in use?")
     return port
 
 
-def _plain(error: RuntimeError) -> str:
+def _listen_problem(error: RuntimeError) -> str:
     text = str(error)
     return "the port is in use" if "Address already in use" in text or "Failed to bind" in text else text
 
 
 def _credentials(pki: PkiFolder, *, client_certificates: bool) -> grpc.ServerCredentials:
-    seen = [_stamp(pki)]
-    one_at_a_time = threading.Lock()
+    loaded_stamp = [_stamp(pki)]
+    lock = threading.Lock()
 
-    def newer() -> grpc.ServerCertificateConfiguration | None:
-        # Called at every handshake, from gRPC's own threads; None: the present one is still right.
-        with one_at_a_time:
+    def reload_if_changed() -> grpc.ServerCertificateConfiguration | None:
+        # gRPC's threads call this on every handshake. None keeps the current certificate.
+        with lock:
             try:
                 stamp = _stamp(pki)
-                if stamp == seen[0]:
+                if stamp == loaded_stamp[0]:
                     return None
-                found = _configuration(pki)
+                configuration = _configuration(pki)
             except Exception:
                 log.exception("cannot reload the member's certificate: keeping the current certificate")
                 return None
-            seen[0] = stamp
-            return found
+            loaded_stamp[0] = stamp
+            return configuration
 
     return grpc.dynamic_ssl_server_credentials(
-        _configuration(pki), newer, require_client_authentication=client_certificates
+        _configuration(pki), reload_if_changed, require_client_authentication=client_certificates
     )
 
 

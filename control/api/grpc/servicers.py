@@ -37,9 +37,9 @@ from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc
 
 
 class _Servicer:
-    """What every service does with a call."""
+    """The base class of servicers: authentication, auditing, errors and metrics."""
 
-    calls: CallLog | None = None  # the audit log, where one is kept
+    calls: CallLog | None = None  # None if auditing is off
 
     def __init__(self, callers: CallerResolver, clock: Clock) -> None:
         self._callers = callers
@@ -161,7 +161,7 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
         return await self._write("Batch", context, self._handlers.batch, request)
 
     async def Undo(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Planned here, written by the leader."""
+        """Plan the undo on this member, and send its writes to the leader."""
 
         async def undo(message: Any, caller: Caller) -> Any:
             async def write(batch: Any) -> Any:

@@ -18,7 +18,7 @@ from steersman.v1 import simulation_pb2, simulation_pb2_grpc
 
 
 class SimulationServicer(simulation_pb2_grpc.SimulationServicer):
-    """Every member serves it. `calls` is the audit log, where one is kept."""
+    """Serves simulations and bug reports on any member. `calls` is None if auditing is off."""
 
     def __init__(
         self, simulations: Simulations, reports: Reports, callers: CallerResolver, calls: CallLog | None
@@ -53,7 +53,7 @@ class SimulationServicer(simulation_pb2_grpc.SimulationServicer):
                 await context.write(simulation_pb2.ReportPart(data=data))
 
     async def _caller(self, context: Any, method: str, verb: str, resource: str) -> Caller:
-        """The caller, after recording the call. Raises ApiError."""
+        """Authenticate the caller, and write the call to the audit log. Raises ApiError."""
         caller = await self._callers.admitted(context)
         if self._calls is not None:
             path = f"/steersman.v1.Simulation/{method}"

@@ -11,7 +11,7 @@ from control.api.webhooks import connect
 from control.identity import Caller
 from steersman.errors import ApiError
 
-# By subresource of pods, the method of the streams' service that asks for it; a proxy's connection is PortForward's.
+# The method of the Streams service for each pod subresource.
 METHODS: Final = {
     "log": "Logs",
     "exec": "Exec",
@@ -23,7 +23,7 @@ METHODS: Final = {
 
 
 class StreamAccess:
-    """Asks authorization and hooks, and notes the call in the audit log where there is one."""
+    """Runs authorization and admission for streams, and writes them to the audit log."""
 
     def __init__(self, context: ApiContext, calls: CallLog | None) -> None:
         self._context = context
@@ -37,18 +37,18 @@ class StreamAccess:
         await connect.admit(self._context, caller, resource, namespace, name, subresource, options)
 
     def authorize(self, caller: Caller, verb: str, resource: str, namespace: str, name: str, subresource: str) -> None:
-        """Authorize a stream. Raises ApiError: the caller may not."""
-        found = self._context.registry.find(name=resource)
-        refused: ApiError | None = None
+        """Authorize a stream. Raises ApiError if it is not allowed."""
+        kind = self._context.registry.find(name=resource)
+        refusal: ApiError | None = None
         try:
-            self._context.require(caller, verb, found, namespace, name, subresource)
+            self._context.require(caller, verb, kind, namespace, name, subresource)
         except ApiError as error:
-            refused = error
+            refusal = error
         if self._calls is not None:
             path = f"/steersman.v1.Streams/{METHODS[subresource]}"
             attributes = Attributes(
-                caller, verb, path, found.group, found.version, found.plural, subresource, namespace, name
+                caller, verb, path, kind.group, kind.version, kind.plural, subresource, namespace, name
             )
-            self._calls.opened(attributes, refused)
-        if refused is not None:
-            raise refused
+            self._calls.opened(attributes, refusal)
+        if refusal is not None:
+            raise refusal

@@ -1,7 +1,7 @@
 """The metrics.k8s.io API: resource usage of nodes, pods and claims, from `control.autoscale.metrics_cache`.
 
-Agents send to the leader alone, so a member that does not lead asks it, as the caller. A pod that was not measured yet
-is not listed, and not found: zeros would look like an idle pod.
+Agents report usage only to the leader, so other members query it on the caller's behalf. A pod that was not measured
+yet is not listed, and not found: zeros would look like an idle pod.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from steersman.clock import rfc3339
 from steersman.errors import not_found
 from steersman.v1 import objects_pb2 as pb
 
-PODS_PER_SLICE: Final = 500  # pods answered in a row, a few milliseconds; then others get their turn
-TIMEOUT_S: Final = 5.0  # of asking the leader: it answers from memory
+PODS_PER_SLICE: Final = 500  # pods processed before yielding to the event loop: a few milliseconds
+TIMEOUT_S: Final = 5.0  # for querying the leader, which answers from memory
 
 Document = dict[str, Any]
 Documents = list[Document]
-Ask = Callable[[pb.ListRequest, Caller], Awaitable[pb.ListResponse]]  # the leader, as a caller; raises ApiError
+Ask = Callable[[pb.ListRequest, Caller], Awaitable[pb.ListResponse]]  # lists on the leader; raises ApiError
 
 
 class _Metadata(msgspec.Struct, gc=False):
@@ -49,13 +49,13 @@ _object = msgspec.json.Decoder(_Object)
 
 
 def _metadata(context: ApiContext, kind: str, namespace: str, name: str) -> _Metadata | None:
-    """The metadata of an object in this member's store."""
+    """Return the metadata of an object in this member's store."""
     kv = context.store.peek(context.registry.find(kind=kind).key(namespace, name))
     return _object.decode(kv.value).metadata if kv is not None else None
 
 
 class ResourceMetrics(Virtual):
-    """One of these kinds. `ask` reaches the leader; it is used only while another member leads."""
+    """Serves the metrics of nodes, pods or claims. `ask` reaches the leader; it is used only while another member leads."""
 
     def __init__(self, context: ApiContext, resource: Resource, metrics_cache: MetricsCache, ask: Ask) -> None:
         self._context = context
@@ -64,22 +64,24 @@ class ResourceMetrics(Virtual):
         self._ask = ask
 
     async def get(self, namespace: str, name: str, caller: Caller) -> Document:
-        """Read one. Raises ApiError NotFound."""
+        """Return one object's metrics. Raises ApiError NotFound."""
         if self._context.leadership.is_self:
-            found = self._one(namespace, name)
-            if found is not None:
-                return self._with_history(found)
+            measured = self._find(namespace, name)
+            if measured is not None:
+                return self._with_history(measured)
         else:
-            for document in await self._list(namespace, caller, f"metadata.name={name}"):
+            for document in await self._list_on_leader(namespace, caller, f"metadata.name={name}"):
                 if document["metadata"]["name"] == name:
                     return document
-        shown = f"{namespace}/{name}" if self._resource.namespaced else name
-        raise not_found(f"{self._resource.kind.lower()}.{self._resource.group}", shown)  # as metrics-server words it
+        qualified_name = f"{namespace}/{name}" if self._resource.namespaced else name
+        raise not_found(
+            f"{self._resource.kind.lower()}.{self._resource.group}", qualified_name
+        )  # as metrics-server words it
 
     async def list(self, namespace: str, caller: Caller, selector: Selection) -> Documents:
-        """Read those that match: labels are the pods' and nodes' own."""
+        """List the matching metrics. Label selectors apply to the measured objects' labels."""
         if not self._context.leadership.is_self:
-            return selected(await self._list(namespace, caller), self._resource, selector)
+            return selected(await self._list_on_leader(namespace, caller), self._resource, selector)
         documents: list[Document | None] = []
         if self._resource is NODE_METRICS:
             documents += [self._node(node) for node in self._metrics_cache.nodes()]
@@ -90,25 +92,25 @@ class ResourceMetrics(Virtual):
                 documents.append(self._pod(pod))
                 if index % PODS_PER_SLICE == PODS_PER_SLICE - 1:
                     await asyncio.sleep(0)
-        found = selected([document for document in documents if document is not None], self._resource, selector)
-        return [self._with_history(document) for document in found] if selector.name else found
+        matching = selected([document for document in documents if document is not None], self._resource, selector)
+        return [self._with_history(document) for document in matching] if selector.name else matching
 
     def _with_history(self, document: Document) -> Document:
-        """An object that was requested by name, with its usage over the last hour."""
+        """Return an object that was requested by name, with its usage over the last hour."""
         if self._resource is CLAIM_METRICS:
             return document
         metadata = document["metadata"]
-        past = self._metrics_cache.history.of(metadata.get("namespace", ""), metadata["name"])
+        samples = self._metrics_cache.history.of(metadata.get("namespace", ""), metadata["name"])
         history = [
             {
-                "timestamp": rfc3339(dt.datetime.fromtimestamp(used.at, dt.UTC)),
-                "usage": _usage(Usage(used.cpu_nano, used.memory_bytes)),
+                "timestamp": rfc3339(dt.datetime.fromtimestamp(sample.at, dt.UTC)),
+                "usage": _usage(Usage(sample.cpu_nano, sample.memory_bytes)),
             }
-            for used in past
+            for sample in samples
         ]
         return {**document, "history": history}
 
-    def _one(self, namespace: str, name: str) -> Document | None:
+    def _find(self, namespace: str, name: str) -> Document | None:
         if self._resource is NODE_METRICS:
             node = self._metrics_cache.node_usage(name)
             return self._node(node) if node is not None else None
@@ -118,49 +120,49 @@ class ResourceMetrics(Virtual):
         pod = self._metrics_cache.pod_usage(namespace, name)
         return self._pod(pod) if pod is not None else None
 
-    async def _list(self, namespace: str, caller: Caller, fields: str = "") -> Documents:
+    async def _list_on_leader(self, namespace: str, caller: Caller, fields: str = "") -> Documents:
         resource = self._resource
         request = pb.ListRequest(
             type=pb.Type(api_version=resource.api_version, kind=resource.kind),
             namespace=namespace,
             field_selector=fields,
         )
-        answer = await self._ask(request, caller)
-        documents: Documents = msgspec.json.decode(answer.items)
+        response = await self._ask(request, caller)
+        documents: Documents = msgspec.json.decode(response.items)
         return documents
 
     def _node(self, node: NodeUsage) -> Document | None:
-        held = _metadata(self._context, "Node", "", node.name)
-        if held is None:
+        object_meta = _metadata(self._context, "Node", "", node.name)
+        if object_meta is None:
             return None
-        return {**self._head(held, node.at), "window": _span(node.window), "usage": _usage(node.usage)}
+        return {**self._head(object_meta, node.at), "window": _duration_text(node.window), "usage": _usage(node.usage)}
 
     def _pod(self, pod: PodUsage) -> Document | None:
-        held = _metadata(self._context, "Pod", pod.namespace, pod.name)
-        if held is None or held.uid != pod.uid:
+        object_meta = _metadata(self._context, "Pod", pod.namespace, pod.name)
+        if object_meta is None or object_meta.uid != pod.uid:
             return None
         containers = [{"name": name, "usage": _usage(usage)} for name, usage in sorted(pod.containers.items())]
-        return {**self._head(held, pod.at), "window": _span(pod.window), "containers": containers}
+        return {**self._head(object_meta, pod.at), "window": _duration_text(pod.window), "containers": containers}
 
     def _claim(self, claim: ClaimUsage) -> Document | None:
-        held = _metadata(self._context, "PersistentVolumeClaim", claim.namespace, claim.name)
-        if held is None:
+        object_meta = _metadata(self._context, "PersistentVolumeClaim", claim.namespace, claim.name)
+        if object_meta is None:
             return None
         return {
-            **self._head(held, claim.at),
+            **self._head(object_meta, claim.at),
             "capacityBytes": claim.capacity,
             "usedBytes": claim.used,
             "availableBytes": claim.available,
             "enforced": claim.enforced,
         }
 
-    def _head(self, held: _Metadata, at: dt.datetime) -> Document:
-        metadata: Document = {"name": held.name}
+    def _head(self, object_meta: _Metadata, at: dt.datetime) -> Document:
+        metadata: Document = {"name": object_meta.name}
         if self._resource.namespaced:
-            metadata["namespace"] = held.namespace
+            metadata["namespace"] = object_meta.namespace
         metadata["creationTimestamp"] = rfc3339(at)
-        if held.labels:
-            metadata["labels"] = held.labels
+        if object_meta.labels:
+            metadata["labels"] = object_meta.labels
         return {
             "kind": self._resource.kind,
             "apiVersion": self._resource.api_version,
@@ -170,22 +172,22 @@ class ResourceMetrics(Virtual):
 
 
 def register(context: ApiContext, metrics_cache: MetricsCache, ask: Ask) -> None:
-    """Serve all kinds."""
+    """Register the metrics kinds as virtual resources."""
     for resource in (NODE_METRICS, POD_METRICS, CLAIM_METRICS):
         context.virtuals[resource.prefix] = ResourceMetrics(context, resource, metrics_cache, ask)
 
 
 def pod_labels(context: ApiContext) -> Callable[[str, str], dict[str, str] | None]:
-    """A pod's labels as this member has them, for the metrics cache."""
+    """Return a function that looks up a pod's labels in the local store, for the metrics cache."""
 
     def labels(namespace: str, name: str) -> dict[str, str] | None:
-        held = _metadata(context, "Pod", namespace, name)
-        return held.labels if held is not None else None
+        object_meta = _metadata(context, "Pod", namespace, name)
+        return object_meta.labels if object_meta is not None else None
 
     return labels
 
 
-def _span(window: dt.timedelta) -> str:
+def _duration_text(window: dt.timedelta) -> str:
     return f"{window.total_seconds():.3f}".rstrip("0").rstrip(".") + "s"
 
 

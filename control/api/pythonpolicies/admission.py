@@ -1,9 +1,9 @@
 """Runs the validating and mutating functions of PythonPolicies, before admission webhooks and CEL policies.
 
 Each write checks whether the policies have changed, in the state that it is planned on, as it does for webhooks
-(`control.api.webhooks.admission`). A policy that fails decides nothing: the write goes on, with a warning that names
-the policy. One that fails three times in a row is switched off until its file changes; its condition Working
-says so, also to the next leader. A host that cannot sandbox policies refuses new and changed ones.
+(`control.api.webhooks.admission`). A policy that fails decides nothing: the write continues, with a warning that names
+the policy. One that fails three times in a row is switched off until its file changes; its condition Working says so,
+also to the next leader. A host that cannot sandbox policies refuses new and changed ones.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from control.store.interface import Watch
 log = logging.getLogger("control.policies")
 
 FAILURES_MAX: Final = 3  # in a row
-AT_ONCE: Final = 8  # questions to different policies
+AT_ONCE: Final = 8  # concurrent calls to different policies
 IMMUTABLE_METADATA: Final = ("name", "namespace", "uid", "resourceVersion")
 Document = dict[str, Any]
 Function = Mapping[str, Any]
 
 
 class LoadedPythonPolicy:
-    """One PythonPolicy. `off`: why it was switched off; empty: it works."""
+    """One PythonPolicy. `off` is the reason why it was disabled, or "" while it is enabled."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class LoadedPythonPolicy:
         self.name: str = metadata["name"]
         self.generation: int = metadata.get("generation", 1)
         self.functions: list[Function] = spec["functions"]
-        self.off = _off(document)
+        self.off = _disabled_reason(document)
         self._process = PolicyProcess(
             self.name, spec["source"], spec.get("timeoutSeconds", 1), spec.get("memoryMiB", 256) << 20, trusted=trusted
         )
@@ -54,14 +54,14 @@ class LoadedPythonPolicy:
         self._failures = 0
 
     def of_role(self, *roles: str) -> Iterator[Function]:
-        """Its functions of these roles, unless it is switched off."""
+        """Return the policy's functions with these roles. A disabled policy has none."""
         return (function for function in self.functions if not self.off and function["role"] in roles)
 
-    async def ask(self, function: Function, **question: Any) -> Any:
+    async def ask(self, function: Function, **arguments: Any) -> Any:
         """Call a function and return its result. Raises PolicyError."""
-        call = {"function": function["name"], **question}
+        call = {"function": function["name"], **arguments}
         try:
-            answer = await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, call)
+            result = await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, call)
         except PolicyError as error:
             self._failures += 1
             log.warning("policy %s: %s: %s", self.name, function["name"], error)
@@ -70,10 +70,10 @@ class LoadedPythonPolicy:
                 self._on_change(self)
             raise
         self._failures = 0
-        return answer
+        return result
 
     def close(self) -> None:
-        """End its process."""
+        """Stop the policy's process."""
         self._threads.submit(self._process.close)
 
 
@@ -98,7 +98,7 @@ class PythonPolicies:
         self._threads = ThreadPoolExecutor(AT_ONCE, "policy")
 
     def present(self) -> list[LoadedPythonPolicy]:
-        """The policies as of now, in the order of their names."""
+        """Return the current policies, sorted by name."""
         store = self._context.store
         watch, self._watch = self._watch, None
         events = watch.drain() if watch is not None else None
@@ -106,19 +106,19 @@ class PythonPolicies:
             watch = store.watch(PREFIX, store.revision)
             watch.drain()
         if events or events is None:
-            self._take({kv.key: registry.decode_stored(kv.value) for kv in store.present(PREFIX).kvs})
+            self._load({kv.key: registry.decode_stored(kv.value) for kv in store.present(PREFIX).kvs})
         self._watch = watch
         return list(self._policies.values())
 
-    def _take(self, documents: dict[str, Document]) -> None:
-        before, self._policies = self._policies, {}
+    def _load(self, documents: dict[str, Document]) -> None:
+        previous, self._policies = self._policies, {}
         for key, document in sorted(documents.items()):
-            known = before.get(key)
-            if known is not None and known.generation == document["metadata"].get("generation", 1):
-                self._policies[key] = before.pop(key)
+            loaded = previous.get(key)
+            if loaded is not None and loaded.generation == document["metadata"].get("generation", 1):
+                self._policies[key] = previous.pop(key)
             else:
                 self._policies[key] = LoadedPythonPolicy(document, self._threads, self._notify, self.trusted)
-        for policy in before.values():
+        for policy in previous.values():
             policy.close()
         self.changed.set()
         self.changed = asyncio.Event()
@@ -126,7 +126,7 @@ class PythonPolicies:
     def _notify(self, policy: LoadedPythonPolicy) -> None:
         self.switched_off(policy)  # look the callback up when it is called
 
-    def _about(self, resource: Resource, *roles: str) -> list[tuple[LoadedPythonPolicy, Function]]:
+    def _functions_for(self, resource: Resource, *roles: str) -> list[tuple[LoadedPythonPolicy, Function]]:
         if resource.group == GROUP:
             return []  # otherwise a broken policy could not be repaired
         policies = self.present()
@@ -140,15 +140,15 @@ class PythonPolicies:
     # --- control.api.context.DynamicAdmission ---
 
     def concerns(self, resource: Resource) -> bool:
-        """Whether anything may have to be asked about this kind."""
-        if _is_policy(resource) or (self.present() and self._about(resource, "validate", "mutate")):
+        """Return whether any policy or webhook may apply to a resource."""
+        if _is_policy(resource) or (self.present() and self._functions_for(resource, "validate", "mutate")):
             return True
         return self._following.concerns(resource)
 
     async def mutate(self, request: Request, view: View, answers: dict[bytes, Any]) -> None:
         """Let policies, then webhooks, change the object. Raises ApiError."""
         if request.document is not None and not request.subresource:
-            for policy, function in self._about(request.resource, "mutate"):
+            for policy, function in self._functions_for(request.resource, "mutate"):
                 changed = await self._call(policy, function, request)
                 if isinstance(changed, dict) and isinstance(changed.get("metadata"), dict):
                     metadata = request.document["metadata"]
@@ -162,10 +162,10 @@ class PythonPolicies:
         if _is_policy(request.resource) and not self.trusted:
             await self._require_sandbox(request)
         if not request.subresource:
-            for policy, function in self._about(request.resource, "validate"):
-                why = await self._call(policy, function, request)
-                if why:
-                    raise request.forbidden(f"policy {policy.name!r} ({function['name']}): {why}")
+            for policy, function in self._functions_for(request.resource, "validate"):
+                reason = await self._call(policy, function, request)
+                if reason:
+                    raise request.forbidden(f"policy {policy.name!r} ({function['name']}): {reason}")
         if self._following.concerns(request.resource):
             await self._following.validate(request, view, answers)
 
@@ -184,7 +184,7 @@ class PythonPolicies:
         self._has_sandbox = True
 
     async def _call(self, policy: LoadedPythonPolicy, function: Function, request: Request) -> Any:
-        """A function's result; None if it failed, which also adds a warning."""
+        """Call a function if it handles this operation. If it fails, add a warning and return None."""
         if request.operation not in function.get("operations", ()):
             return None
         summary = {
@@ -214,10 +214,10 @@ def _is_policy(resource: Resource) -> bool:
     return resource.qualified == f"{PLURAL}.{GROUP}"
 
 
-def _off(document: Document) -> str:
-    """Why an earlier leader switched off this same file."""
+def _disabled_reason(document: Document) -> str:
+    """Return why the status marks this generation of a policy as disabled, or "" if it does not."""
     for condition in (document.get("status") or {}).get("conditions", ()):
-        this = condition.get("observedGeneration") == document["metadata"].get("generation", 1)
-        if condition["type"] == WORKING and condition["status"] == "False" and this:
+        is_current = condition.get("observedGeneration") == document["metadata"].get("generation", 1)
+        if condition["type"] == WORKING and condition["status"] == "False" and is_current:
             return str(condition.get("message") or "the policy is disabled")
     return ""

@@ -1,8 +1,8 @@
 """Runs the controller functions of PythonPolicies, which create dependent objects, while this member is the leader.
 
-They act as the user `system:policy:NAME`, and may do what that user may: grant it a role. What they make is owned by the
-object that it was made for. Each object is looked at when it changes, and again every minute, so that what somebody deleted
-comes back.
+The functions act as the user `system:policy:NAME`, who needs a role for their reads and writes. Each dependent is owned
+by the object for which it was created. An object is reconciled when it changes, and again every minute, so deleted
+dependents are recreated.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Document = dict[str, Any]
 
 
 class PolicyControllers:
-    """Runs them, and reports policies that were switched off. `client` is the control plane's."""
+    """Runs controller functions, and records disabled policies in their status. `client` is the control plane's."""
 
     def __init__(
         self, policies: PythonPolicies, handlers: Handlers, client: AsyncClient, clock: Clock, entropy: Entropy
@@ -41,21 +41,21 @@ class PolicyControllers:
         self._reports: set[asyncio.Task[None]] = set()
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Keep one task running for each controller function, until cancelled."""
         self._policies.switched_off = self._report
         running: dict[tuple[str, int, str], asyncio.Task[None]] = {}
         try:
             while True:
                 changed = self._policies.changed
-                wanted = {
+                desired = {
                     (policy.name, policy.generation, function["name"]): (policy, function)
                     for policy in self._policies.present()
                     for function in policy.of_role("controller")
                 }
-                for key in running.keys() - wanted.keys():
+                for key in running.keys() - desired.keys():
                     running.pop(key).cancel()
-                for key in wanted.keys() - running.keys():
-                    running[key] = asyncio.create_task(self._keep(*wanted[key]), name=f"policy {key[0]}")
+                for key in desired.keys() - running.keys():
+                    running[key] = asyncio.create_task(self._run_function(*desired[key]), name=f"policy {key[0]}")
                 try:
                     # a change is only noticed when the policies are read; read them here in case no write does
                     async with asyncio.timeout(1.0):
@@ -67,8 +67,8 @@ class PolicyControllers:
                 task.cancel()
             await asyncio.gather(*running.values(), return_exceptions=True)
 
-    async def _keep(self, policy: LoadedPythonPolicy, function: Function) -> None:
-        """Follow the objects of one function, until it is switched off."""
+    async def _run_function(self, policy: LoadedPythonPolicy, function: Function) -> None:
+        """Reconcile the objects of one function, until its policy is disabled."""
         caller = Caller(f"system:policy:{policy.name}", frozenset((AUTHENTICATED,)))
         client = AsyncClient(
             LocalTransport(self._handlers, caller),
@@ -81,24 +81,24 @@ class PolicyControllers:
             try:
                 listed = await client.list(kind)
                 for document in listed.items:
-                    await self._make(client, policy, function, document)
+                    await self._reconcile(client, policy, function, document)
                 async with asyncio.timeout(RESYNC_S):
                     async for event in client.watch(kind, revision=listed.revision):
                         await asyncio.sleep(DEBOUNCE_S)
                         if event.type != "DELETED" and "deletionTimestamp" not in event.object["metadata"]:
-                            await self._make(client, policy, function, event.object)
+                            await self._reconcile(client, policy, function, event.object)
             except TimeoutError:
                 continue
             except ApiError as error:
                 log.warning("policy %s: %s", policy.name, error)
                 await asyncio.sleep(RESYNC_S)
 
-    async def _make(
+    async def _reconcile(
         self, client: AsyncClient, policy: LoadedPythonPolicy, function: Function, document: Document
     ) -> None:
         """Create or update the objects that should exist alongside an object. Raises ApiError."""
         try:
-            wanted = await policy.ask(function, object=document)
+            dependents = await policy.ask(function, object=document)
         except PolicyError:
             return
         metadata = document["metadata"]
@@ -108,20 +108,20 @@ class PolicyControllers:
             "name": metadata["name"],
             "uid": metadata["uid"],
         }
-        beside = metadata.get("namespace") or (metadata["name"] if document["kind"] == "Namespace" else "default")
-        for one in wanted:
-            one.setdefault("metadata", {})["ownerReferences"] = [owner]
-            for result in await client.apply([one], namespace=beside, server_side=True, force=True):
+        namespace = metadata.get("namespace") or (metadata["name"] if document["kind"] == "Namespace" else "default")
+        for dependent in dependents:
+            dependent.setdefault("metadata", {})["ownerReferences"] = [owner]
+            for result in await client.apply([dependent], namespace=namespace, server_side=True, force=True):
                 if result.error is not None:
                     log.warning("policy %s: %s: %s", policy.name, function["name"], result.error)
 
     def _report(self, policy: LoadedPythonPolicy) -> None:
-        task = asyncio.ensure_future(self._write(policy))
+        task = asyncio.ensure_future(self._write_disabled_status(policy))
         self._reports.add(task)
         task.add_done_callback(self._reports.discard)
 
-    async def _write(self, policy: LoadedPythonPolicy) -> None:
-        """Say in a policy's status that it is switched off."""
+    async def _write_disabled_status(self, policy: LoadedPythonPolicy) -> None:
+        """Record in a policy's status that it is disabled."""
         condition = {
             "type": WORKING,
             "status": "False",

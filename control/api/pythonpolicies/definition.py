@@ -9,13 +9,13 @@ from typing import Any, Final
 GROUP: Final = "steersman.io"
 KIND: Final = "PythonPolicy"
 PLURAL: Final = "pythonpolicies"
-PREFIX: Final = f"/{GROUP}/{PLURAL}/"  # of the keys in the store
+PREFIX: Final = f"/{GROUP}/{PLURAL}/"  # in the store
 WORKING: Final = "Working"  # the condition
 SOURCE_MAX: Final = 256 << 10
 
 
 def definition() -> dict[str, Any]:
-    """Its CustomResourceDefinition."""
+    """Return the CustomResourceDefinition of PythonPolicy."""
     texts = {"type": "array", "items": {"type": "string"}}
     function = {
         "type": "object",

@@ -14,7 +14,7 @@ from control.scheduler.pod import PodInfo
 
 
 class PolicyExtender:
-    """Calls them. A function that fails is skipped; the others' results still apply."""
+    """Calls filter and score functions. A function that fails is skipped; the others' results still apply."""
 
     def __init__(self, context: ApiContext, policies: PythonPolicies) -> None:
         self._context = context
@@ -29,23 +29,23 @@ class PolicyExtender:
         ]
         if not functions:
             return {}
-        found = [(pod.uid, document) for pod in pods if (document := self._document(pod)) is not None]
+        pod_documents = [(pod.uid, document) for pod in pods if (document := self._document(pod)) is not None]
         nodes = self._context.objects("Node", "")
         names = [node["metadata"]["name"] for node in nodes]
-        refused: dict[str, dict[str, str]] = {uid: {} for uid, _ in found}
-        scores: dict[str, dict[str, float]] = {uid: {} for uid, _ in found}
+        refused: dict[str, dict[str, str]] = {uid: {} for uid, _ in pod_documents}
+        scores: dict[str, dict[str, float]] = {uid: {} for uid, _ in pod_documents}
         for policy, function in functions:
             try:
-                answers = await policy.ask(function, pods=[document for _, document in found], nodes=nodes)
+                results = await policy.ask(function, pods=[document for _, document in pod_documents], nodes=nodes)
             except PolicyError:
                 continue
-            for (uid, _), row in zip(found, answers, strict=True):
-                for name, answer in zip(names, row, strict=True):
+            for (uid, _), row in zip(pod_documents, results, strict=True):
+                for name, result in zip(names, row, strict=True):
                     if function["role"] == "node_score":
-                        scores[uid][name] = scores[uid].get(name, 0.0) + answer
-                    elif answer and name not in refused[uid]:
-                        refused[uid][name] = answer
-        return {uid: Opinion(refused[uid], scores[uid]) for uid, _ in found}
+                        scores[uid][name] = scores[uid].get(name, 0.0) + result
+                    elif result and name not in refused[uid]:
+                        refused[uid][name] = result
+        return {uid: Opinion(refused[uid], scores[uid]) for uid, _ in pod_documents}
 
     def _document(self, pod: PodInfo) -> dict[str, Any] | None:
         kv = self._context.store.peek(f"/core/pods/{pod.namespace}/{pod.name}")

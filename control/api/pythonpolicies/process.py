@@ -15,8 +15,8 @@ from steersman.clock import SystemClock
 from steersman.frames import LENGTH, framed
 from steersman.policyworker import COMMAND
 
-START_S: Final = 5.0  # for Python itself and the file
-# multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
+START_S: Final = 5.0  # to start Python and load the policy
+# The wall-clock limit as a multiple of the CPU time limit. A process may be blocked, or waiting for a CPU.
 WALL_CLOCK_FACTOR: Final = 10
 USAGE_POLL_S: Final = 0.05  # between checks of a process's usage
 CHECK_MEMORY_BYTES: Final = 256 << 20
@@ -46,29 +46,29 @@ def check_sandbox() -> None:
 
 
 class PolicyProcess:
-    """Started by the first question, and again after it had to be ended. Methods block: call them from threads.
+    """A policy's worker process, which starts on the first call and restarts after it was killed.
 
-    The limit is on processor time, so a busy host does not count against it. One question at a time;
-    other callers wait.
+    The methods block, so call them from threads. Calls run one at a time. The time limit counts CPU time, so a busy
+    host does not count against the policy.
     """
 
     def __init__(self, name: str, source: str, timeout_s: float, memory: int, *, trusted: bool = False) -> None:
         self._start = {"name": name, "source": source, "memory": memory, "trusted": trusted}
         self._timeout_s = timeout_s
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         self._clock = SystemClock()
         self._process: subprocess.Popen[bytes] | None = None
 
-    def ask(self, question: dict[str, Any]) -> Any:
+    def ask(self, request: dict[str, Any]) -> Any:
         """Call a function and return its result. Raises PolicyError."""
-        if not self._turn.acquire(timeout=WALL_CLOCK_FACTOR * self._timeout_s):
+        if not self._lock.acquire(timeout=WALL_CLOCK_FACTOR * self._timeout_s):
             raise PolicyError("too many requests are waiting for the policy")
         try:
             if self._process is None:
                 self.start()
-            return self._exchange(question, self._timeout_s)
+            return self._exchange(request, self._timeout_s)
         finally:
-            self._turn.release()
+            self._lock.release()
 
     def start(self) -> None:
         """Start the process and load the policy. `ask` does this when needed. Raises PolicyError."""
@@ -77,39 +77,39 @@ class PolicyProcess:
         )
         self._exchange(self._start, START_S)
 
-    def _exchange(self, question: Any, timeout_s: float) -> Any:
+    def _exchange(self, request: Any, timeout_s: float) -> Any:
         process = self._process
         assert process is not None
         assert process.stdin is not None
-        bound = _TimeLimit(process.pid, timeout_s, self._clock)
-        left = memoryview(framed(json.dumps(question).encode()))
+        limit = _TimeLimit(process.pid, timeout_s, self._clock)
+        unsent = memoryview(framed(json.dumps(request).encode()))
         try:
-            while left:
-                left = left[process.stdin.write(left) or 0 :]
-            answer = json.loads(self._read(int.from_bytes(self._read(LENGTH, bound), "big"), bound))
+            while unsent:
+                unsent = unsent[process.stdin.write(unsent) or 0 :]
+            response = json.loads(self._read(int.from_bytes(self._read(LENGTH, limit), "big"), limit))
         except TimeoutError:
-            self._end()
+            self._kill()
             raise PolicyError(f"the policy did not respond within {timeout_s:g} s") from None
         except (OSError, EOFError, ValueError):
-            self._end()
+            self._kill()
             raise PolicyError("the policy's process exited") from None
-        if "error" in answer:
-            if question is self._start:
-                self._end()
-            raise (SandboxError if answer.get("unconfined") else PolicyError)(answer["error"])
-        return answer["result"]
+        if "error" in response:
+            if request is self._start:
+                self._kill()
+            raise (SandboxError if response.get("unconfined") else PolicyError)(response["error"])
+        return response["result"]
 
-    def _read(self, size: int, bound: _TimeLimit) -> bytes:
+    def _read(self, size: int, limit: _TimeLimit) -> bytes:
         """Read a number of bytes from its output. Raises TimeoutError, EOFError."""
         assert self._process is not None
         assert self._process.stdout is not None
         source = self._process.stdout.fileno()
-        waiting = select.poll()
-        waiting.register(source, select.POLLIN)
+        poller = select.poll()
+        poller.register(source, select.POLLIN)
         parts: list[bytes] = []
         while size:
-            while not waiting.poll(USAGE_POLL_S * 1000):
-                bound.check()
+            while not poller.poll(USAGE_POLL_S * 1000):
+                limit.check()
             part = os.read(source, min(size, READ_BYTES))
             if not part:
                 raise EOFError
@@ -117,7 +117,7 @@ class PolicyProcess:
             size -= len(part)
         return b"".join(parts)
 
-    def _end(self) -> None:
+    def _kill(self) -> None:
         process, self._process = self._process, None
         if process is None:
             return
@@ -129,31 +129,31 @@ class PolicyProcess:
         process.wait()
 
     def close(self) -> None:
-        """End it; a question that is under way fails."""
+        """Kill the process. A call in progress fails."""
         if self._process is not None:
             with suppress(ProcessLookupError):
                 self._process.kill()
-        with self._turn:
-            self._end()
+        with self._lock:
+            self._kill()
 
 
 class _TimeLimit:
-    """The time that one answer may take."""
+    """The CPU and wall-clock time limits of one call."""
 
     def __init__(self, pid: int, seconds: float, clock: SystemClock) -> None:
         self._pid = pid
         self._clock = clock
         self._processor_s = _processor_s(pid) + seconds
-        self._ends = clock.monotonic() + WALL_CLOCK_FACTOR * seconds
+        self._deadline = clock.monotonic() + WALL_CLOCK_FACTOR * seconds
 
     def check(self) -> None:
         """Enforce the time limit. Raises TimeoutError."""
-        if self._clock.monotonic() > self._ends or _processor_s(self._pid) > self._processor_s:
+        if self._clock.monotonic() > self._deadline or _processor_s(self._pid) > self._processor_s:
             raise TimeoutError
 
 
 def _processor_s(pid: int) -> float:
-    """Processor time that a process has taken; 0 when it has ended."""
+    """Return a process's CPU time in seconds, or 0 if it has exited."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:

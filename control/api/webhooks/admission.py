@@ -2,14 +2,14 @@
 
 Each write checks whether the configurations have changed, in the state that it is planned on, so a configuration
 applies as soon as it is stored. That check is all that a write costs where there are none. Mutating webhooks are asked
-one after the other in the order of their configurations' names, each seeing what the one before made of the object; one
-with reinvocationPolicy IfNeeded is asked once more when a later one changed the object. Then the registry validates,
-then policies are evaluated and validating webhooks asked, all at once. When a webhook cannot be called, its
-failurePolicy decides whether the request is refused.
+one after the other in the order of their configurations' names, and each sees the previous one's result. A webhook with
+reinvocationPolicy IfNeeded is asked once more when a later one changed the object. Then the registry validates, then
+policies are evaluated and validating webhooks asked, all at once. When a webhook cannot be called, its failurePolicy
+decides whether the request is refused.
 
-A write that is planned again because the state moved on asks again only about what changed: the answers to a question
-are kept with the write (`ResponseCache`). Configurations themselves are never passed to a webhook or a policy: otherwise a
-broken one could not be repaired.
+Responses are cached with the write (`ResponseCache`). When a write is planned again after a conflict, webhooks are
+called again only if their input has changed. Configurations themselves are never passed to a webhook or a policy:
+otherwise a broken one could not be repaired.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from control.api.context import ApiContext
 from control.api.webhooks import versions
 from control.api.webhooks.cel_variables import values_of
 from control.api.webhooks.client import WebhookClient, WebhookError
-from control.api.webhooks.matching import Mutator, resource_wanted, review_request
+from control.api.webhooks.matching import Mutator, matching_resource, review_request
 from control.api.webhooks.policies import Policies
 from control.registry import Resource
 from control.registry.kinds.admissionregistration import MUTATING_WEBHOOKS, REVIEW_VERSIONS, VALIDATING_WEBHOOKS
@@ -63,7 +63,7 @@ FAILED_OPEN = Gauge(
     ("name", "type"),
 )
 Document = dict[str, Any]
-ResponseCache = dict[bytes, Any]  # by a digest of the question
+ResponseCache = dict[bytes, Any]  # by a digest of the admission request
 
 
 class WebhooksAndPolicies:
@@ -74,13 +74,13 @@ class WebhooksAndPolicies:
         self._client = client
         self._stored: dict[str, Document] = {}
         self._watch: Watch | None = None  # of the configurations
-        self._seen: tuple[int, ...] = ()  # the revisions of the stored configurations
+        self._revisions: tuple[int, ...] = ()  # the revisions of the stored configurations
         self._mutating: list[tuple[str, Document]] = []
         self._validating: list[tuple[str, Document]] = []
         self._policies = Policies(context)
 
     def _refresh(self) -> None:
-        """Read the configurations again when one of them changed: those that are stored before a write apply to it."""
+        """Reload the configurations if any has changed, so that a write sees all that were stored before it."""
         store = self._context.store
         watch, self._watch = self._watch, None  # a failure below loses the drained events, so the next call starts over
         events = watch.drain() if watch is not None else None
@@ -91,9 +91,9 @@ class WebhooksAndPolicies:
             self._watch = watch
             return
         kvs = store.present(PREFIX).kvs
-        seen = tuple(kv.mod_revision for kv in kvs)
-        if seen != self._seen:
-            self._seen = seen
+        revisions = tuple(kv.mod_revision for kv in kvs)
+        if revisions != self._revisions:
+            self._revisions = revisions
             self.take({kv.key: registry.decode_stored(kv.value) for kv in kvs})
         self._watch = watch
 
@@ -103,8 +103,8 @@ class WebhooksAndPolicies:
         self._arrange()
 
     def _arrange(self) -> None:
-        for kind, into in ((MUTATING_WEBHOOKS, self._mutating), (VALIDATING_WEBHOOKS, self._validating)):
-            into[:] = [
+        for kind, hooks in ((MUTATING_WEBHOOKS, self._mutating), (VALIDATING_WEBHOOKS, self._validating)):
+            hooks[:] = [
                 (document["metadata"]["name"], hook)
                 for key, document in sorted(self._stored.items())
                 if key.startswith(kind.prefix)
@@ -113,7 +113,7 @@ class WebhooksAndPolicies:
         self._policies.arrange(self._stored)
 
     def concerns(self, resource: Resource) -> bool:
-        """Whether anything may have to be asked about this kind."""
+        """Return whether any webhook or policy may apply to a resource."""
         self._refresh()
         if not self._mutating and not self._validating and not self._policies:
             return False
@@ -130,36 +130,36 @@ class WebhooksAndPolicies:
         ]
         if not mutators:
             return
-        known = _digest("mutate", request)
-        if known in answers:
-            document, warnings = answers[known]
+        cache_key = _digest("mutate", request)
+        if cache_key in answers:
+            document, warnings = answers[cache_key]
             if document is not None:
-                request.document = _renewed(document, request.document)
+                request.document = _with_volatile_fields(document, request.document)
             request.warnings += warnings
             return
         before = len(request.warnings)
         called: list[tuple[Mutator, bytes]] = []
         for mutator in mutators:
             if await mutator.change(request, view):
-                called.append((mutator, _shape(request.document)))
-        for mutator, left in called:
-            if mutator.again and _shape(request.document) != left:
+                called.append((mutator, _canonical(request.document)))
+        for mutator, output in called:
+            if mutator.again and _canonical(request.document) != output:
                 await mutator.change(request, view)
         document = request.document
-        answers[known] = (registry.copy(document) if document is not None else None, request.warnings[before:])
+        answers[cache_key] = (registry.copy(document) if document is not None else None, request.warnings[before:])
 
     async def validate(self, request: Request, view: View, answers: ResponseCache) -> None:
         """Ask policies and validating webhooks. Raises ApiError, the first refusal."""
-        known = _digest("validate", request)
-        if known in answers:
-            if isinstance(answers[known], ApiError):
-                raise answers[known]
-            request.warnings += answers[known]
+        cache_key = _digest("validate", request)
+        if cache_key in answers:
+            if isinstance(answers[cache_key], ApiError):
+                raise answers[cache_key]
+            request.warnings += answers[cache_key]
             return
         try:
-            answers[known] = await self._validated(request, view)
+            answers[cache_key] = await self._validated(request, view)
         except ApiError as refusal:
-            answers[known] = refusal
+            answers[cache_key] = refusal
             raise
 
     async def _validated(self, request: Request, view: View) -> list[str]:
@@ -178,10 +178,10 @@ class WebhooksAndPolicies:
 
     async def _ask_mutating(self, hook: Mapping[str, Any], request: Request, view: View) -> bool:
         """Call one mutating webhook; return whether it was called."""
-        seen = await self._as_wanted(hook, request, view)
-        if seen is None:
+        versioned = await self._matching_request(hook, request, view)
+        if versioned is None:
             return False
-        response = await self._ask(hook, request, seen, "admit")
+        response = await self._ask(hook, request, versioned, "admit")
         if response is None or request.document is None or not response.get("patch"):
             return True
         if request.operation == CONNECT:
@@ -190,10 +190,10 @@ class WebhooksAndPolicies:
             if response.get("patchType") != "JSONPatch":
                 raise ValueError(f"unsupported patch type {response.get('patchType')!r}")
             operations = msgspec.json.decode(base64.b64decode(response["patch"], validate=True))
-            patched = json_patch(registry.copy(seen.subject), operations)
+            patched = json_patch(registry.copy(versioned.subject), operations)
             if not isinstance(patched, dict) or not isinstance(patched.get("metadata"), dict):
                 raise ValueError("the result of the patch is not a JSON object")
-            await versions.change(request, seen, patched)
+            await versions.change(request, versioned, patched)
         except (ValueError, TypeError, msgspec.DecodeError, ApiError) as error:
             raise ApiError(
                 "InternalError",
@@ -202,42 +202,52 @@ class WebhooksAndPolicies:
         return True
 
     async def _ask_validating(self, hook: Mapping[str, Any], request: Request, view: View) -> None:
-        seen = await self._as_wanted(hook, request, view)
-        if seen is not None:
-            await self._ask(hook, request, seen, "validating")
+        versioned = await self._matching_request(hook, request, view)
+        if versioned is not None:
+            await self._ask(hook, request, versioned, "validating")
 
-    async def _as_wanted(self, hook: Mapping[str, Any], request: Request, view: View) -> Request | None:
-        """The request in the version that a webhook's rules name; None: the webhook is not asked. Raises ApiError."""
+    async def _matching_request(self, hook: Mapping[str, Any], request: Request, view: View) -> Request | None:
+        """Return the request in the version that a webhook's rules name, or None if the webhook is not asked. Raises
+        ApiError.
+        """
         kinds = self._context.registry
-        wanted = resource_wanted(hook, request, view, versions.equivalents(kinds, request.resource), "rules")
-        if wanted is None:
+        matched_resource = matching_resource(
+            hook, request, view, versions.equivalents(kinds, request.resource), "rules"
+        )
+        if matched_resource is None:
             return None
-        seen = await versions.seen_as(request, wanted)
+        versioned = await versions.seen_as(request, matched_resource)
         conditions = hook.get("matchConditions") or ()
-        values = values_of(self._context, seen, view, request.resource) if conditions else {}
+        values = values_of(self._context, versioned, view, request.resource) if conditions else {}
         problem = ""
-        for one in conditions:
+        for match_condition in conditions:
             try:
-                if condition(one["expression"]).run(values) is not True:
-                    return None  # whatever became of the others
+                if condition(match_condition["expression"]).run(values) is not True:
+                    return None  # a false condition overrides errors in the others
             except cel.EvaluationError as error:
-                problem = problem or f"match condition {one.get('name')!r}: {error}"
+                problem = problem or f"match condition {match_condition.get('name')!r}: {error}"
         if not problem:
-            return seen
+            return versioned
         if hook.get("failurePolicy") == "Ignore":
             return None
         raise ApiError("InternalError", f'Internal error occurred: webhook "{hook["name"]}": {problem}')
 
-    async def _ask(self, hook: Mapping[str, Any], request: Request, seen: Request, kind: str) -> Document | None:
-        """Call a webhook with the request `seen`, and return its response if it allows the request. None: the call
-        failed, and the failure policy ignores that. Raises ApiError.
+    async def _ask(self, hook: Mapping[str, Any], request: Request, versioned: Request, kind: str) -> Document | None:
+        """Send `versioned` to a webhook, and return its response if it allows the request.
+
+        Return None if the call failed and the failure policy is Ignore. Raises ApiError for a denial or any other
+        failure.
         """
         name = hook["name"]
         if request.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
             raise bad_request(f'admission webhook "{name}" does not support dry run')
         uid = self._context.entropy.uid()
-        review_body = {**review_request(seen, request.resource, uid), "object": seen.document, "oldObject": seen.old}
-        version = next((one for one in hook["admissionReviewVersions"] if one in REVIEW_VERSIONS), "v1")
+        review_body = {
+            **review_request(versioned, request.resource, uid),
+            "object": versioned.document,
+            "oldObject": versioned.old,
+        }
+        version = next((accepted for accepted in hook["admissionReviewVersions"] if accepted in REVIEW_VERSIONS), "v1")
         review = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "request": review_body}
         labels = (name, request.operation, kind)
         started = self._context.clock.monotonic()
@@ -255,7 +265,7 @@ class WebhooksAndPolicies:
                 "InternalError",
                 f'Internal error occurred: failed calling webhook "{name}": failed to call webhook: {error}',
             ) from None
-        request.warnings += [str(one) for one in response.get("warnings") or ()]
+        request.warnings += [str(warning) for warning in response.get("warnings") or ()]
         for key, value in response.get("auditAnnotations", {}).items():
             audit.annotate(f"{name}/{key}", str(value))
         DURATION.labels(*labels).observe(self._context.clock.monotonic() - started)
@@ -267,39 +277,39 @@ class WebhooksAndPolicies:
         return response
 
 
-def _shape(document: Document | None) -> bytes:
+def _canonical(document: Document | None) -> bytes:
     return msgspec.json.encode(document, order="deterministic")
 
 
-def _renewed(answer: Document, submitted: Document | None) -> Document:
-    """An earlier answer, updated with the values that change each time a write is planned."""
-    document = registry.copy(answer)
-    present = submitted["metadata"] if submitted is not None else {}
+def _with_volatile_fields(cached: Document, submitted: Document | None) -> Document:
+    """Return a copy of a cached document with the submitted document's `VOLATILE` fields."""
+    document = registry.copy(cached)
+    current = submitted["metadata"] if submitted is not None else {}
     for name in VOLATILE:
         document["metadata"].pop(name, None)
-        if name in present:
-            document["metadata"][name] = present[name]
+        if name in current:
+            document["metadata"][name] = current[name]
     return document
 
 
 def _digest(phase: str, request: Request) -> bytes:
-    """A digest of everything that a question depends on, except the values that change each time a write is planned."""
-    question: list[Any] = [phase, request.operation, request.subresource, request.name]
+    """Return a digest of everything that admission depends on, except the values that change each time a write is planned."""
+    inputs: list[Any] = [phase, request.operation, request.subresource, request.name]
     for document in (request.document, request.old):
         if document is None:
-            question.append(None)
+            inputs.append(None)
             continue
         meta = {name: value for name, value in document["metadata"].items() if name not in VOLATILE}
         if meta.get("generateName"):
             meta.pop("name", None)
-        question.append({**document, "metadata": meta})
-    if question[3] and request.document is not None and request.document["metadata"].get("generateName"):
-        question[3] = ""
-    return hashlib.sha256(msgspec.json.encode(question, order="deterministic")).digest()
+        inputs.append({**document, "metadata": meta})
+    if inputs[3] and request.document is not None and request.document["metadata"].get("generateName"):
+        inputs[3] = ""
+    return hashlib.sha256(msgspec.json.encode(inputs, order="deterministic")).digest()
 
 
 def _response(answer: bytes, uid: str, version: str) -> Document:
-    """The response part of a webhook's answer. Raises WebhookError."""
+    """Return the response part of a webhook's answer. Raises WebhookError."""
     review = msgspec.json.decode(answer)
     response = review.get("response") if isinstance(review, dict) else None
     if not isinstance(response, dict):
@@ -327,9 +337,9 @@ def _response(answer: bytes, uid: str, version: str) -> Document:
 
 
 def _denied(name: str, status: Mapping[str, Any]) -> ApiError:
-    why = status.get("message") or status.get("reason")
+    explanation = status.get("message") or status.get("reason")
     message = f'admission webhook "{name}" denied the request'
-    message += f": {why}" if why else " without explanation"
+    message += f": {explanation}" if explanation else " without explanation"
     code = status.get("code")
     code = code if isinstance(code, int) and 400 <= code < 600 else 400
     reason = str(status.get("reason") or "")

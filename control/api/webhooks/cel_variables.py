@@ -1,4 +1,4 @@
-"""The variables, `authorizer` among them, that expressions of policies and match conditions see of a request."""
+"""The CEL variables of admission policies and match conditions, including `authorizer`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ Document = dict[str, Any]
 def values_of(
     context: ApiContext, request: Request, view: View, sent: Resource, params: Document | None = None
 ) -> dict[str, Any]:
-    """The variables' values; `control.registry.policies.compiled` has their types. `sent`: as in `review_request`."""
+    """Return the variables' values. `control.registry.policies.compiled` has their types.
+
+    `sent` is the resource in the version that the client requested.
+    """
     return {
         "object": request.document,
         "oldObject": request.old,

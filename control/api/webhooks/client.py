@@ -5,7 +5,7 @@ agent, by the stream that port-forward uses (a control host need not be on the p
 The certificate must be for `NAME.NAMESPACE.svc`, signed by `caBundle`, or, without one, by an authority that this host
 trusts.
 
-Answers are bounded; redirects are not followed.
+Response sizes are limited, and redirects are not followed.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class WebhookError(Exception):
 
 
 class Endpoint(NamedTuple):
-    """Where a Service is reached: at a pod, or (pod empty) at an address."""
+    """An endpoint of a Service. `pod` is empty if the address is not a pod's."""
 
     pod: str
     address: str
@@ -49,7 +49,7 @@ class Endpoint(NamedTuple):
 
 
 class WebhookClient:
-    """Asks webhooks.
+    """Calls webhooks and aggregated API servers.
 
     Args:
         dial: opens a connection to a pod's port; None: pods can't be reached.
@@ -77,14 +77,14 @@ class WebhookClient:
             raise WebhookError(f"{operation}: {error}") from None
         # the error's own message would include Python's repr of a TLS context
         except aiohttp.ClientConnectorError as error:
-            number = error.os_error.errno or 0
-            why = os.strerror(number).lower() if number > 0 else str(error.os_error)
-            raise WebhookError(f"{operation}: dial tcp {error.host}:{error.port}: {why}") from None
+            errno = error.os_error.errno or 0
+            reason = os.strerror(errno).lower() if errno > 0 else str(error.os_error)
+            raise WebhookError(f"{operation}: dial tcp {error.host}:{error.port}: {reason}") from None
         except (aiohttp.ClientError, OSError, ssl.SSLError, ApiError) as error:
             raise WebhookError(f"{operation}: {error}") from None
 
     async def close(self) -> None:
-        """Close kept connections."""
+        """Close the pooled connections."""
         if self._session is not None:
             await self._session.close()
 
@@ -107,8 +107,9 @@ class WebhookClient:
         body: bytes,
         timeout_s: float,
     ) -> AsyncIterator[aiohttp.ClientResponse]:
-        """A request to a Service with this member's certificate, and its answer while it is read. Raises
-        WebhookError, OSError.
+        """Send a request to a Service with this member's certificate, and yield the response.
+
+        Raises WebhookError, OSError.
         """
         tls = _trusting(config.get("caBundle") or "")
         if config.get("unchecked"):
@@ -127,17 +128,15 @@ class WebhookClient:
                 skip_auto_headers=("Content-Type",),  # without one, API servers read JSON
                 timeout=timeout,
                 allow_redirects=False,
-            ) as answer,
+            ) as response,
         ):
-            yield answer
+            yield response
 
     @asynccontextmanager
     async def _tunnel(
         self, service: Mapping[str, Any], tls: ssl.SSLContext
     ) -> AsyncIterator[tuple[aiohttp.ClientSession, str]]:
-        """A connection to one of a Service's endpoints: a session over it, and the base of its URLs. Raises
-        WebhookError.
-        """
+        """Connect to one of a Service's endpoints. Yield an HTTP session and the base URL. Raises WebhookError."""
         endpoint = self._endpoint(service)
         host = f"{service['name']}.{service['namespace']}.svc"
         base = f"http://{host}:{service.get('port', 443)}"  # the connector speaks TLS itself
@@ -152,54 +151,54 @@ class WebhookClient:
         if self._dial is None:
             raise WebhookError("pods are not reachable from this member: set the webhook's url instead of its service")
         duplex = await self._dial(service["namespace"], endpoint.pod, endpoint.port)
-        ours, theirs = socket.socketpair()
-        ours.setblocking(False)
-        theirs.setblocking(False)
+        http_socket, pump_socket = socket.socketpair()
+        http_socket.setblocking(False)
+        pump_socket.setblocking(False)
         pump = Pump(duplex)
-        pumping = asyncio.create_task(pump.run(theirs))
+        pumping = asyncio.create_task(pump.run(pump_socket))
         try:
-            async with aiohttp.ClientSession(connector=Connector(ours, tls, host)) as session:
+            async with aiohttp.ClientSession(connector=Connector(http_socket, tls, host)) as session:
                 yield session, base
         except aiohttp.ClientError as error:
             raise WebhookError(pump.problem or str(error)) from None
         finally:
             pumping.cancel()
             await asyncio.gather(pumping, return_exceptions=True)
-            for one in (ours, theirs):
-                one.close()
+            for end in (http_socket, pump_socket):
+                end.close()
             with suppress(ApiError):
                 await duplex.close()
 
-    def _endpoint(self, wanted: Mapping[str, Any]) -> Endpoint:
-        """One ready endpoint of a Service. Raises WebhookError."""
-        namespace, name, port = wanted["namespace"], wanted["name"], wanted.get("port", 443)
+    def _endpoint(self, service_ref: Mapping[str, Any]) -> Endpoint:
+        """Pick a random ready endpoint of a Service. Raises WebhookError."""
+        namespace, name, port = service_ref["namespace"], service_ref["name"], service_ref.get("port", 443)
         service = self._context.find("Service", namespace, name)
         if service is None:
             raise WebhookError(f'service "{name}" not found')
         spec = service["spec"]
-        matching = [one for one in spec.get("ports", ()) if one.get("port") == port]
+        matching = [service_port for service_port in spec.get("ports", ()) if service_port.get("port") == port]
         if spec.get("type") == "ExternalName":
             return Endpoint("", spec["externalName"], port)
         if not matching:
             raise WebhookError(f'no service port {port} found for service "{name}"')
-        found = [
-            Endpoint(target.get("name", "") if target.get("kind") == "Pod" else "", address, number["port"])
-            for piece in self._context.objects("EndpointSlice", namespace)
-            if (piece["metadata"].get("labels") or {}).get(SERVICE_NAME) == name
-            for number in piece.get("ports") or ()
-            if (number.get("name") or "") == (matching[0].get("name") or "") and number.get("port")
-            for endpoint in piece.get("endpoints") or ()
+        endpoints = [
+            Endpoint(target.get("name", "") if target.get("kind") == "Pod" else "", address, slice_port["port"])
+            for endpoint_slice in self._context.objects("EndpointSlice", namespace)
+            if (endpoint_slice["metadata"].get("labels") or {}).get(SERVICE_NAME) == name
+            for slice_port in endpoint_slice.get("ports") or ()
+            if (slice_port.get("name") or "") == (matching[0].get("name") or "") and slice_port.get("port")
+            for endpoint in endpoint_slice.get("endpoints") or ()
             if (endpoint.get("conditions") or {}).get("ready") is not False
             for target in (endpoint.get("targetRef") or {},)
             for address in endpoint.get("addresses", ())[:1]
         ]
-        if not found:
+        if not endpoints:
             raise WebhookError(f'no endpoints available for service "{name}"')
-        return found[int(self._context.entropy.jitter() * len(found))]
+        return endpoints[int(self._context.entropy.jitter() * len(endpoints))]
 
 
 def display_url(config: Mapping[str, Any]) -> str:
-    """A webhook's address as messages name it."""
+    """Return a webhook's URL for use in messages."""
     if config.get("url"):
         return str(config["url"])
     service = config.get("service") or {}
@@ -225,10 +224,12 @@ async def _connected(endpoint: Endpoint) -> socket.socket:
 async def _post(session: aiohttp.ClientSession, url: str, body: bytes, tls: ssl.SSLContext | None = None) -> bytes:
     headers = {"Content-Type": "application/json", "Accept": "application/json"}
     options: dict[str, Any] = {} if tls is None else {"ssl": tls}
-    async with session.post(url, data=body, headers=headers, allow_redirects=False, **options) as answer:
-        content = await body_of(answer, ANSWER_LIMIT)
-        if answer.status != 200:
-            raise WebhookError(f"the server returned status {answer.status}: {content[:200].decode(errors='replace')}")
+    async with session.post(url, data=body, headers=headers, allow_redirects=False, **options) as response:
+        content = await body_of(response, ANSWER_LIMIT)
+        if response.status != 200:
+            raise WebhookError(
+                f"the server returned status {response.status}: {content[:200].decode(errors='replace')}"
+            )
         return content
 
 
@@ -238,7 +239,7 @@ def _tls(bundle: str) -> ssl.SSLContext:
 
 
 def _trusting(bundle: str) -> ssl.SSLContext:
-    """A TLS context that trusts each certificate in a caBundle, including one that another authority signed.
+    """Return a TLS context that trusts each certificate in a caBundle, including one that another authority signed.
 
     Raises WebhookError.
     """

@@ -1,7 +1,7 @@
-"""Webhooks and policies are asked before a connection to a pod, a Service or a node is opened, too: the operation
-CONNECT.
+"""Admission for the operation CONNECT, which runs before a connection to a pod, a Service or a node is opened.
 
-What they see as the object is what was asked for, PodExecOptions and the like; they may refuse it and change nothing.
+Webhooks and policies see the connection's options, such as PodExecOptions, as the object. They can refuse the
+connection, but cannot change the options.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ KINDS: Final = {"exec": "Exec", "attach": "Attach", "portforward": "PortForward"
 
 
 def options_of(start: Any) -> dict[str, Any]:
-    """The first frame of a stream, as Kubernetes' options object for the connection."""
+    """Return the first frame of a stream, as Kubernetes' options object for the connection."""
     options = {
         name: getattr(start, name)
         for name in ("container", "stdin", "stdout", "stderr", "tty", "path")
@@ -39,19 +39,19 @@ async def admit(
     subresource: str,
     options: Mapping[str, Any],
 ) -> None:
-    """Ask about a connection by `subresource`. Raises ApiError, the first refusal."""
-    found = context.registry.find(name=resource)
-    webhooks = context.webhooks_for(found)
+    """Run admission for a connection through `subresource`. Raises the first refusal as an ApiError."""
+    kind = context.registry.find(name=resource)
+    webhooks = context.webhooks_for(kind)
     if webhooks is None or subresource not in KINDS:
         return
     document = {
-        "kind": f"{found.kind}{KINDS[subresource]}Options",
-        "apiVersion": found.api_version,
+        "kind": f"{kind.kind}{KINDS[subresource]}Options",
+        "apiVersion": kind.api_version,
         "metadata": {"name": name, "namespace": namespace},
         **{key: value for key, value in options.items() if value},
     }
-    request = admission.Request(admission.CONNECT, found, document, None, subresource, caller)
-    view = context.admission_view(context.namespace_of(found, document))
+    request = admission.Request(admission.CONNECT, kind, document, None, subresource, caller)
+    view = context.admission_view(context.namespace_of(kind, document))
     answers: dict[bytes, Any] = {}
     await webhooks.mutate(request, view, answers)
     await webhooks.validate(request, view, answers)

@@ -1,7 +1,7 @@
 """Conversion webhooks: ConversionReview, v1 or v1beta1 (apiextensions.k8s.io).
 
-A webhook may change everything of an object but its identity: name, namespace, uid and what the server writes in metadata
-stay. Any other answer fails the request, as in Kubernetes.
+Within metadata, a webhook may change only labels and annotations. As in Kubernetes, changing the kind, name, namespace
+or UID fails the request, and other metadata changes are discarded.
 """
 
 from __future__ import annotations
@@ -22,12 +22,14 @@ Document = dict[str, Any]
 
 
 def converter_of(definition: Mapping[str, Any], client: WebhookClient, entropy: Entropy) -> Converter | None:
-    """What converts between a definition's versions; None: they differ only in their names."""
+    """Return the converter between a definition's versions, or None if they differ only in their names."""
     conversion = definition["spec"].get("conversion") or {}
     if conversion.get("strategy") != "Webhook":
         return None
     config, kind = conversion["webhook"]["clientConfig"], definition["spec"]["names"]["kind"]
-    version = next(one for one in conversion["webhook"]["conversionReviewVersions"] if one in CONVERSION_REVIEWS)
+    version = next(
+        accepted for accepted in conversion["webhook"]["conversionReviewVersions"] if accepted in CONVERSION_REVIEWS
+    )
 
     async def convert(documents: list[Document], api_version: str) -> list[Document]:
         uid = entropy.uid()
@@ -40,8 +42,10 @@ def converter_of(definition: Mapping[str, Any], client: WebhookClient, entropy: 
             answer = msgspec.json.decode(await client.post(config, msgspec.json.encode(review), TIMEOUT_S))
             return _converted(answer, uid, documents, api_version)
         except (WebhookError, msgspec.DecodeError) as error:
-            first = documents[0].get("apiVersion", "")
-            raise ApiError("InternalError", f"conversion webhook for {first}, Kind={kind} failed: {error}") from None
+            source_version = documents[0].get("apiVersion", "")
+            raise ApiError(
+                "InternalError", f"conversion webhook for {source_version}, Kind={kind} failed: {error}"
+            ) from None
 
     return convert
 
@@ -55,15 +59,15 @@ def _converted(answer: Any, uid: str, documents: list[Document], api_version: st
     result = response.get("result") or {}
     if result.get("status") != "Success":
         raise WebhookError(str(result.get("message") or "no reason given"))
-    found = response.get("convertedObjects")
-    if not isinstance(found, list) or len(found) != len(documents):
-        raise WebhookError(f"expected {len(documents)} converted objects, got {len(found or ())}")
-    for index, (document, before) in enumerate(zip(found, documents, strict=True)):
+    converted = response.get("convertedObjects")
+    if not isinstance(converted, list) or len(converted) != len(documents):
+        raise WebhookError(f"expected {len(documents)} converted objects, got {len(converted or ())}")
+    for index, (document, original) in enumerate(zip(converted, documents, strict=True)):
         if not isinstance(document, dict) or document.get("apiVersion") != api_version:
             raise WebhookError(f"invalid converted object at index {index}: expected apiVersion {api_version}")
-        if document.get("kind") != before.get("kind"):
+        if document.get("kind") != original.get("kind"):
             raise WebhookError(f"invalid converted object at index {index}: its kind changed")
-        meta, old = document.get("metadata"), before["metadata"]
+        meta, old = document.get("metadata"), original["metadata"]
         if not isinstance(meta, dict):
             raise WebhookError(f"invalid metadata of converted object at index {index}")
         for field in ("name", "namespace", "uid"):
@@ -74,4 +78,4 @@ def _converted(answer: Any, uid: str, documents: list[Document], api_version: st
             **{name: value for name, value in old.items() if name not in ("labels", "annotations")},
             **{name: meta[name] for name in ("labels", "annotations") if meta.get(name)},
         }
-    return found
+    return converted

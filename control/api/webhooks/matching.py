@@ -25,14 +25,14 @@ class Mutator(NamedTuple):
     again: bool
 
 
-def _one_of(wanted: Any, value: str) -> bool:
-    return wanted is None or "*" in wanted or value in wanted
+def _includes(patterns: Any, value: str) -> bool:
+    return patterns is None or "*" in patterns or value in patterns
 
 
-def _is_about(rule: Mapping[str, Any], request: Request, resource: Resource) -> bool:
+def _rule_matches(rule: Mapping[str, Any], request: Request, resource: Resource) -> bool:
     """Whether a rule matches the request as if made for `resource`: its own, or another that serves the same objects."""
     if not all(
-        _one_of(rule.get(field), value)
+        _includes(rule.get(field), value)
         for field, value in (
             ("operations", request.operation),
             ("apiGroups", resource.group),
@@ -45,59 +45,59 @@ def _is_about(rule: Mapping[str, Any], request: Request, resource: Resource) -> 
         return False
     if rule.get("resourceNames") and request.name not in rule["resourceNames"]:
         return False
-    return any(_resource(pattern, resource.plural, request.subresource) for pattern in rule.get("resources") or ())
+    return any(
+        _resource_matches(pattern, resource.plural, request.subresource) for pattern in rule.get("resources") or ()
+    )
 
 
-def _resource(pattern: str, plural: str, subresource: str) -> bool:
-    """ "pods", "pods/log", "pods/*", "*", "*/scale", "*/*"."""
+def _resource_matches(pattern: str, plural: str, subresource: str) -> bool:
+    """Match a pattern such as `pods`, `pods/log`, `pods/*`, `*`, `*/scale` or `*/*`."""
     name, slash, part = pattern.partition("/")
     if name not in ("*", plural):
         return False
     return part in ("*", subresource) if slash else not subresource
 
 
-def selected(holder: Mapping[str, Any], request: Request, view: View) -> bool:
-    """Whether the namespaceSelector and the objectSelector of `holder` match."""
-    of_namespace, of_object = holder.get("namespaceSelector"), holder.get("objectSelector")
-    if of_namespace:
-        place: Mapping[str, Any] | None = view.namespace
+def selected(match: Mapping[str, Any], request: Request, view: View) -> bool:
+    """Return whether a request satisfies the namespaceSelector and the objectSelector in `match`."""
+    namespace_selector, object_selector = match.get("namespaceSelector"), match.get("objectSelector")
+    if namespace_selector:
+        namespace: Mapping[str, Any] | None = view.namespace
         if request.resource.kind == "Namespace" and not request.resource.group:
-            place = request.document or request.old
+            namespace = request.document or request.old
         elif not request.resource.namespaced:
-            place = None
-        if place is not None and not parsed(of_namespace).matches(place["metadata"].get("labels") or {}):
+            namespace = None
+        if namespace is not None and not parsed(namespace_selector).matches(namespace["metadata"].get("labels") or {}):
             return False
-    if of_object:
-        selector = parsed(of_object)
-        seen = [document for document in (request.document, request.old) if document is not None]
-        if not any(selector.matches((document["metadata"].get("labels")) or {}) for document in seen):
+    if object_selector:
+        selector = parsed(object_selector)
+        documents = [document for document in (request.document, request.old) if document is not None]
+        if not any(selector.matches((document["metadata"].get("labels")) or {}) for document in documents):
             return False
     return True
 
 
-def resource_wanted(
+def matching_resource(
     match: Mapping[str, Any], request: Request, view: View, equivalents: Iterable[Resource], rules: str
 ) -> Resource | None:
-    """The resource as which `match` sees the object; None: it does not match. `match` is a webhook or MatchResources,
-    and `rules` names its field of rules.
+    """Return the resource version under which a request matches, or None if it does not match. `match` is a webhook or
+    MatchResources, and `rules` names its field of rules.
 
-    `equivalents` show the same objects, in another version or group: unless matchPolicy is Exact, rules that name one
+    `equivalents` serve the same objects, in another version or group: unless matchPolicy is Exact, rules that name one
     of them match the request, too.
     """
     others = () if match.get("matchPolicy") == "Exact" else equivalents
     for resource in (request.resource, *others):
-        if any(_is_about(rule, request, resource) for rule in match.get("excludeResourceRules") or ()):
+        if any(_rule_matches(rule, request, resource) for rule in match.get("excludeResourceRules") or ()):
             return None
     for resource in (request.resource, *others):
-        if any(_is_about(rule, request, resource) for rule in match.get(rules) or ()):
+        if any(_rule_matches(rule, request, resource) for rule in match.get(rules) or ()):
             return resource if selected(match, request, view) else None
     return None
 
 
 def review_request(request: Request, sent: Resource, uid: str = "") -> Document:
-    """The request part of an AdmissionReview, without the objects; `sent`: the resource in the version of the
-    request's path.
-    """
+    """Build an AdmissionReview's request, without the objects. `sent` is the version that the client requested."""
     resource, caller = request.resource, request.caller
     user: Document = {"username": caller.user, "groups": sorted(caller.groups)}
     if caller.uid:

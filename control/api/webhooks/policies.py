@@ -1,10 +1,10 @@
 """Evaluates admission policies through their bindings: matching, parameters and validation actions.
 
-A ValidatingAdmissionPolicy only looks. Its binding's actions say what a failed validation leads to: Deny refuses, Warn
-sends the client a warning, Audit is noted in the audit log. An expression that can't be evaluated is a failed
-validation, too, unless the policy's failurePolicy is Ignore. A MutatingAdmissionPolicy changes the object before it is
-validated, as mutating webhooks do, and before them. All expressions of a policy share a budget of steps for each
-request (`control.registry.policies.compiled`).
+A ValidatingAdmissionPolicy does not change the object. Its binding's actions decide the effect of a failed validation:
+Deny refuses, Warn sends the client a warning, Audit is noted in the audit log. An expression that can't be evaluated is
+a failed validation, too, unless the policy's failurePolicy is Ignore. A MutatingAdmissionPolicy changes the object
+before it is validated, as mutating webhooks do, and before them. All expressions of a policy share a budget of steps
+for each request (`control.registry.policies.compiled`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from control.api import audit
 from control.api.context import ApiContext
 from control.api.webhooks import versions
 from control.api.webhooks.cel_variables import values_of
-from control.api.webhooks.matching import Mutator, resource_wanted
+from control.api.webhooks.matching import Mutator, matching_resource
 from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
@@ -29,21 +29,21 @@ from control.registry.policies.compiled import CompiledPolicy, Failure, changes,
 from control.registry.selectors import parsed
 from steersman.errors import REASONS, ApiError, Cause
 
-# Annotation: those with the action Audit, a JSON array.
+# The audit annotation that lists the failures with the action Audit, as a JSON array.
 FAILURES: Final = "validation.policy.admission.k8s.io/validation_failure"
 Document = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class _BoundPolicy:
-    """A policy as one binding puts it to use."""
+    """A policy together with one of its bindings."""
 
     kind: str
     name: str
     spec: Document
     compiled: CompiledPolicy
     binding: str
-    bound: Document
+    binding_spec: Document
 
 
 class Policies:
@@ -65,140 +65,148 @@ class Policies:
             if not key.startswith((POLICIES.prefix, MUTATING_POLICIES.prefix)):
                 continue
             text = registry.text(document["spec"])
-            known = self._compiled.get(key)
-            if known is None or known[0] != text:
-                known = text, compile_policy(document["spec"], ErrorList())
-            compiled[key] = known
+            cached = self._compiled.get(key)
+            if cached is None or cached[0] != text:
+                cached = text, compile_policy(document["spec"], ErrorList())
+            compiled[key] = cached
         self._compiled = compiled
         self._validating = self._bound(stored, POLICIES, BINDINGS)
         self._mutating = self._bound(stored, MUTATING_POLICIES, MUTATING_BINDINGS)
 
     def _bound(self, stored: Mapping[str, Document], policies: Resource, bindings: Resource) -> list[_BoundPolicy]:
-        found = []
+        bound_policies = []
         for key, binding in sorted(stored.items()):
             if key.startswith(bindings.prefix):
                 name = binding["spec"]["policyName"]
                 policy = stored.get(policies.key("", name))
                 if policy is not None:
                     compiled = self._compiled[policies.key("", name)][1]
-                    of_binding = binding["metadata"]["name"], binding["spec"]
-                    found.append(_BoundPolicy(policies.kind, name, policy["spec"], compiled, *of_binding))
-        return found
+                    binding_fields = binding["metadata"]["name"], binding["spec"]
+                    bound_policies.append(_BoundPolicy(policies.kind, name, policy["spec"], compiled, *binding_fields))
+        return bound_policies
 
     def mutators(self) -> list[Mutator]:
-        """The policies that change objects, in the order of their bindings' names."""
+        """Return the policies that change objects, in the order of their bindings' names."""
         return [
-            Mutator(partial(self._change, one), one.spec.get("reinvocationPolicy") == "IfNeeded")
-            for one in self._mutating
+            Mutator(partial(self._mutate, policy), policy.spec.get("reinvocationPolicy") == "IfNeeded")
+            for policy in self._mutating
         ]
 
-    async def _change(self, one: _BoundPolicy, request: Request, view: View) -> bool:
+    async def _mutate(self, policy: _BoundPolicy, request: Request, view: View) -> bool:
         """Let a policy change the object; return whether it applies to the request. Raises ApiError."""
         if request.document is None or request.operation == CONNECT:
             return False
-        seen = await self._as_wanted(one, request, view)
-        if seen is None:
+        versioned = await self._matching_request(policy, request, view)
+        if versioned is None:
             return False
-        for params in await self._parameters(one, request):
-            values = values_of(self._context, seen, view, request.resource, params)
-            failure = changes(one.compiled, values, partial(_patched, seen))
+        for params in await self._parameters(policy, request):
+            values = values_of(self._context, versioned, view, request.resource, params)
+            failure = changes(policy.compiled, values, partial(_patched, versioned))
             if failure is not None:
-                _refuse(one, request, failure)
-        await versions.change(request, seen, seen.subject)
+                _refuse(policy, request, failure)
+        await versions.change(request, versioned, versioned.subject)
         return True
 
     async def validate(self, request: Request, view: View) -> None:
-        """Evaluate what applies to a request. Raises ApiError, the first refusal."""
+        """Evaluate the policies that apply to a request. Raises ApiError, the first refusal."""
         audited: list[Document] = []
         try:
-            for one in self._validating:
-                seen = await self._as_wanted(one, request, view)
-                if seen is None:
+            for policy in self._validating:
+                versioned = await self._matching_request(policy, request, view)
+                if versioned is None:
                     continue
-                for params in await self._parameters(one, request):
-                    values = values_of(self._context, seen, view, request.resource, params)
-                    self._evaluate(one, request, values, audited)
+                for params in await self._parameters(policy, request):
+                    values = values_of(self._context, versioned, view, request.resource, params)
+                    self._evaluate(policy, request, values, audited)
         finally:
             if audited:
                 audit.annotate(FAILURES, registry.text(audited))
 
-    def _evaluate(self, one: _BoundPolicy, request: Request, values: Document, audited: list[Document]) -> None:
-        applies, failures, annotations = evaluate(one.compiled, values)
+    def _evaluate(self, policy: _BoundPolicy, request: Request, values: Document, audited: list[Document]) -> None:
+        applies, failures, annotations = evaluate(policy.compiled, values)
         if not applies:
             return
         for key, value in annotations.items():
-            audit.append(f"{one.name}/{key}", value)
+            audit.append(f"{policy.name}/{key}", value)
         for failure in failures:
-            self._follow_up(one, request, failure, audited)
+            self._apply_actions(policy, request, failure, audited)
 
-    def _follow_up(self, one: _BoundPolicy, request: Request, failure: Failure, audited: list[Document]) -> None:
+    def _apply_actions(self, policy: _BoundPolicy, request: Request, failure: Failure, audited: list[Document]) -> None:
         """Do what the binding says about a failure; `audited` collects the failures for the audit log. Raises ApiError."""
-        if failure.broken and one.spec.get("failurePolicy") == "Ignore":
+        if failure.broken and policy.spec.get("failurePolicy") == "Ignore":
             return
-        actions = one.bound.get("validationActions", ())
+        actions = policy.binding_spec.get("validationActions", ())
         if "Deny" in actions:
-            raise _refusal(one, request, failure)
+            raise _refusal(policy, request, failure)
         if "Warn" in actions:
             request.warnings.append(
-                f"Validation failed for {one.kind} '{one.name}' with binding '{one.binding}': {failure.message}"
+                f"Validation failed for {policy.kind} '{policy.name}' with binding '{policy.binding}': {failure.message}"
             )
         if "Audit" in actions:
             audited.append(
                 {
                     "message": failure.message,
-                    "policy": one.name,
-                    "binding": one.binding,
+                    "policy": policy.name,
+                    "binding": policy.binding,
                     "expressionIndex": failure.index,
                     "validationActions": actions,
                 }
             )
 
-    async def _as_wanted(self, one: _BoundPolicy, request: Request, view: View) -> Request | None:
-        """The request in the version that a policy's rules name; None: the policy does not apply to it. Raises ApiError."""
-        others = versions.equivalents(self._context.registry, request.resource)
-        wanted = resource_wanted(one.spec["matchConstraints"], request, view, others, "resourceRules")
-        narrowed = one.bound.get("matchResources")
-        if wanted is None or (narrowed is not None and not _narrows(narrowed, request, view, others)):
+    async def _matching_request(self, policy: _BoundPolicy, request: Request, view: View) -> Request | None:
+        """Return the request in the version that a policy's rules name, or None if the policy does not apply to it.
+        Raises ApiError.
+        """
+        equivalents = versions.equivalents(self._context.registry, request.resource)
+        matched_resource = matching_resource(
+            policy.spec["matchConstraints"], request, view, equivalents, "resourceRules"
+        )
+        match_resources = policy.binding_spec.get("matchResources")
+        if matched_resource is None or (
+            match_resources is not None and not _binding_matches(match_resources, request, view, equivalents)
+        ):
             return None
-        return await versions.seen_as(request, wanted)
+        return await versions.seen_as(request, matched_resource)
 
-    async def _parameters(self, one: _BoundPolicy, request: Request) -> list[Document | None]:
-        """The parameters to evaluate a policy with, one after the other. Raises ApiError."""
-        kind, reference = one.spec.get("paramKind"), one.bound.get("paramRef")
+    async def _parameters(self, policy: _BoundPolicy, request: Request) -> list[Document | None]:
+        """Return the parameters to evaluate a policy with, one after the other. Raises ApiError."""
+        kind, reference = policy.spec.get("paramKind"), policy.binding_spec.get("paramRef")
         if kind is None or reference is None:
             return [None]
         try:
             resource = self._context.registry.find(api_version=kind["apiVersion"], kind=kind["kind"])
         except ApiError:
-            why = f"failed to find resource referenced by paramKind: '{kind['apiVersion']}, {kind['kind']}'"
-            _refuse(one, request, Failure(why, broken=True))
+            problem = f"failed to find resource referenced by paramKind: '{kind['apiVersion']}, {kind['kind']}'"
+            _refuse(policy, request, Failure(problem, broken=True))
             return []
         namespace = ""
         if resource.namespaced:
             namespace = reference.get("namespace") or request.namespace
             if not namespace:
-                why = "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
-                _refuse(one, request, Failure(why, broken=True))
+                problem = "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
+                _refuse(policy, request, Failure(problem, broken=True))
                 return []
         store = self._context.store
-        found: list[Document | None]
+        parameters: list[Document | None]
         if reference.get("name"):
             kv = await store.get(resource.key(namespace, reference["name"]))
-            found = [] if kv is None else [registry.decode_stored(kv.value)]
+            parameters = [] if kv is None else [registry.decode_stored(kv.value)]
         else:
             selector = parsed(reference.get("selector") or {})
             documents = [
                 registry.decode_stored(kv.value) for kv in (await store.range(resource.namespace_prefix(namespace))).kvs
             ]
-            found = [one for one in documents if selector.matches(one["metadata"].get("labels") or {})]
-        if not found and reference.get("parameterNotFoundAction") != "Allow":
-            why = "no params found for policy binding with `Deny` parameterNotFoundAction"
-            _refuse(one, request, Failure(f"failed to configure binding: {why}", broken=True))
-        return found
+            parameters = [
+                document for document in documents if selector.matches(document["metadata"].get("labels") or {})
+            ]
+        if not parameters and reference.get("parameterNotFoundAction") != "Allow":
+            problem = "no params found for policy binding with `Deny` parameterNotFoundAction"
+            _refuse(policy, request, Failure(f"failed to configure binding: {problem}", broken=True))
+        return parameters
 
 
 def _patched(request: Request, patch_type: str, patch: Any) -> Document:
-    """The object with a mutation made, as the next one sees it. Raises ValueError: it does not fit the object."""
+    """Apply a mutation to the request's object, and return the result. Raises ValueError if it does not apply."""
     resource = registry.SCALES if request.subresource == "scale" else request.resource
     try:
         if patch_type == "JSONPatch":
@@ -215,25 +223,27 @@ def _patched(request: Request, patch_type: str, patch: Any) -> Document:
     return document
 
 
-def _narrows(match: Mapping[str, Any], request: Request, view: View, others: Iterable[Resource]) -> bool:
-    """Whether a binding's matchResources let a request through; without rules they match everything that the policy does."""
+def _binding_matches(match: Mapping[str, Any], request: Request, view: View, equivalents: Iterable[Resource]) -> bool:
+    """Return whether a binding's matchResources let a request through; without rules they match everything that the
+    policy does.
+    """
     if not match.get("resourceRules"):
         everything = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*", "*/*"]}
         match = {**match, "resourceRules": [everything]}
-    return resource_wanted(match, request, view, others, "resourceRules") is not None
+    return matching_resource(match, request, view, equivalents, "resourceRules") is not None
 
 
-def _refuse(one: _BoundPolicy, request: Request, failure: Failure) -> None:
-    """Refuse a request that a policy can't be put to use for, whatever its binding's actions.
+def _refuse(policy: _BoundPolicy, request: Request, failure: Failure) -> None:
+    """Refuse a request because a policy cannot be evaluated, unless its failurePolicy is Ignore.
 
-    Its failurePolicy may be Ignore; then nothing happens.
+    The binding's validation actions do not matter here.
     """
-    if one.spec.get("failurePolicy") != "Ignore":
-        raise _refusal(one, request, failure)
+    if policy.spec.get("failurePolicy") != "Ignore":
+        raise _refusal(policy, request, failure)
 
 
-def _refusal(one: _BoundPolicy, request: Request, failure: Failure) -> ApiError:
-    message = f"{one.kind} '{one.name}' with binding '{one.binding}' denied request: {failure.message}"
+def _refusal(policy: _BoundPolicy, request: Request, failure: Failure) -> ApiError:
+    message = f"{policy.kind} '{policy.name}' with binding '{policy.binding}' denied request: {failure.message}"
     resource = request.resource
     reason = "Forbidden" if failure.broken else failure.reason
     return ApiError(

@@ -14,7 +14,7 @@ from steersman.errors import ApiError
 
 
 async def check_policies(context: ApiContext, client: AsyncClient) -> None:
-    """Look at every policy whose status is of an earlier generation, now and after each change, until cancelled."""
+    """Type-check each policy whose status is out of date, now and after each change, until cancelled."""
     changes: Any = context.store.watch(POLICIES.prefix, context.store.revision)
     async with aclosing(changes):
         await _check_all(context, client)
@@ -26,11 +26,13 @@ async def check_policies(context: ApiContext, client: AsyncClient) -> None:
 async def _check_all(context: ApiContext, client: AsyncClient) -> None:
     for kv in context.store.present(POLICIES.prefix).kvs:
         policy = registry.decode_stored(kv.value)
-        metadata, present = policy["metadata"], policy.get("status", {})
-        if present.get("observedGeneration") == metadata["generation"] or "deletionTimestamp" in metadata:
+        metadata, old_status = policy["metadata"], policy.get("status", {})
+        if old_status.get("observedGeneration") == metadata["generation"] or "deletionTimestamp" in metadata:
             continue
-        found = warnings(policy["spec"], context.registry.resources)
-        checked: dict[str, Any] = {"expressionWarnings": found or None}  # a merge patch: null removes earlier warnings
+        expression_warnings = warnings(policy["spec"], context.registry.resources)
+        checked: dict[str, Any] = {
+            "expressionWarnings": expression_warnings or None
+        }  # a merge patch: null removes earlier warnings
         status = {"observedGeneration": metadata["generation"], "typeChecking": checked}
         try:
             await client.patch(POLICIES.plural, metadata["name"], {"status": status}, subresource="status")

@@ -3,8 +3,8 @@
     service      which subresources are streams, and who may use them
     command      exec, attach              channels    messages over WebSocket
     portforward  connections               spdy        frames over SPDY/3.1     session   its streams
-    log          plain HTTP                connections the connection below
+    log          plain HTTP                connections the underlying transports
     pod_proxy_subresource, node_proxy_subresource      pods/proxy, services/proxy and nodes/proxy
 
-All of them end in a `control.duplex.Duplex`, as gRPC's do.
+Each stream reaches the agent through a `control.duplex.Duplex`, as gRPC's streams do.
 """

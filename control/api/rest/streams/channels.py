@@ -4,9 +4,9 @@ I/O.
     [v5.|v4.|]channel.k8s.io             one byte, then the data
     [v5.|v4.|]base64.channel.k8s.io      one digit, then the data in Base64
 
-In exec and attach 0 is standard input, 1 output, 2 errors, 3 how it ended, 4 the terminal's size. With v5 a message on
-channel 255 closes the stream that its one byte names. Before v4 channel 3 reports an error as text, and sends nothing
-on success. A message for a channel that a client may not write to is ignored, as it is in Kubernetes.
+In exec and attach, channel 0 is stdin, 1 is stdout, 2 is stderr, 3 is the exit status and 4 is the terminal size. With
+v5 a message on channel 255 closes the stream that its one byte names. Before v4 channel 3 reports an error as text, and
+sends nothing on success. A message for a channel that a client may not write to is ignored, as it is in Kubernetes.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class ChannelError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Channels:
-    """One of the protocols; "" is the oldest binary one."""
+    """Encodes and decodes one version of the protocol. "" selects the oldest binary version."""
 
     protocol: str
 
@@ -61,11 +61,11 @@ class Channels:
         return self.protocol.startswith(("v4", "v5"))
 
     def encode(self, channel: int, data: bytes) -> bytes:
-        """Data for the client, as one or more complete WebSocket messages that can be written together."""
+        """Encode data as one or more complete WebSocket messages that can be written together."""
         view = memoryview(data)
         parts: list[bytes | memoryview] = []
-        for at in range(0, len(data) or 1, MESSAGE_BYTES):
-            piece = view[at : at + MESSAGE_BYTES]
+        for offset in range(0, len(data) or 1, MESSAGE_BYTES):
+            piece = view[offset : offset + MESSAGE_BYTES]
             if self.textual:
                 text = b"%d%b" % (channel, base64.b64encode(piece))
                 parts += _message_header(TEXT_MESSAGE, len(text)), text
@@ -74,7 +74,7 @@ class Channels:
         return b"".join(parts)
 
     def decode(self, message: bytes | str) -> tuple[int, bytes]:
-        """The channel and the data of a client's message. Raises ChannelError."""
+        """Return the channel and the data of a client's message. Raises ChannelError."""
         if not message:
             raise ChannelError("the message has no channel number")
         # Clients send text in binary protocols too (the official Python one does): its bytes are what counts.
@@ -89,7 +89,7 @@ class Channels:
             raise ChannelError(f"invalid Base64: {error}") from None
 
     def frames(self, message: bytes | str) -> list[StreamFrame]:
-        """What a client's message means for the container. Raises ChannelError."""
+        """Translate a client's message into frames for the agent. Raises ChannelError."""
         channel, data = self.decode(message)
         if channel == STDIN:
             return input_frames(data)
@@ -105,13 +105,13 @@ class Channels:
 
 
 def _message_header(kind: int, length: int) -> bytes:
-    """The header of a server's WebSocket message of less than 64 KiB (RFC 6455, section 5.2)."""
+    """Return the header of a server's WebSocket message of less than 64 KiB (RFC 6455, section 5.2)."""
     return bytes((kind, length)) if length < 126 else bytes((kind, 126)) + length.to_bytes(2, "big")
 
 
 def input_frames(data: bytes) -> list[StreamFrame]:
-    """The frames that carry a message's data to the agent."""
-    return [StreamFrame(stdin=data[at : at + FRAME_BYTES]) for at in range(0, len(data), FRAME_BYTES)]
+    """Return the frames that carry a message's data to the agent."""
+    return [StreamFrame(stdin=data[offset : offset + FRAME_BYTES]) for offset in range(0, len(data), FRAME_BYTES)]
 
 
 class _Size(msgspec.Struct):
@@ -123,8 +123,8 @@ _size = msgspec.json.Decoder(_Size)
 
 
 def sizes(data: bytes) -> list[StreamFrame]:
-    """The terminal sizes in a sequence of JSON documents; anything else is ignored."""
-    found = []
+    """Return the terminal sizes in a sequence of JSON documents; anything else is ignored."""
+    frames = []
     for part in data.replace(b"}", b"}\n").split(b"\n"):
         if not part.strip():
             continue
@@ -133,5 +133,5 @@ def sizes(data: bytes) -> list[StreamFrame]:
         except msgspec.DecodeError:
             continue
         if 0 < size.Width < 65536 and 0 < size.Height < 65536:
-            found.append(StreamFrame(resize=TerminalSize(width=size.Width, height=size.Height)))
-    return found
+            frames.append(StreamFrame(resize=TerminalSize(width=size.Width, height=size.Height)))
+    return frames

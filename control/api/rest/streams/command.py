@@ -1,9 +1,8 @@
 """exec and attach: a client's streams on one side, a stream to the agent on the other.
 
 The client's side is a WebSocket with channels or a SPDY connection with streams; both look the same from here
-(`CommandClient`). The streams end when the container's side has ended, and the client is sent the outcome; or when the
-client is gone, and then closing the stream makes the agent kill what it ran for that client. Data is carried piece by
-piece: the slower side makes the other wait.
+(`CommandClient`). When the process ends, the client is sent its exit status. When the client disconnects, the stream is
+closed, and the agent kills the command that it ran for that client. The slower side applies backpressure.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ class CommandClient(Protocol):
     """The client's side."""
 
     async def receive(self) -> StreamFrame | None:
-        """The next input, size or end of input; None: the client is gone."""
+        """Return the next input, resize or end-of-input frame, or None if the client has disconnected."""
         ...
 
     async def send(self, frame: StreamFrame) -> None:
@@ -55,7 +54,7 @@ class CommandClient(Protocol):
 
 
 def exit_status(code: int) -> Document:
-    """The Status of a process that ended by itself."""
+    """Return the Status of a process that ended by itself."""
     if code == 0:
         return {"metadata": {}, "status": "Success"}
     return {
@@ -68,7 +67,7 @@ def exit_status(code: int) -> Document:
 
 
 def failure_status(error: ApiError) -> Document:
-    """The Status of a command that could not be run."""
+    """Return the Status of a command that could not be run."""
     document = error.to_document()
     if error.reason == "InternalError" and not error.message.startswith("Internal error occurred"):
         document["message"] = f"Internal error occurred: {error.message}"
@@ -76,25 +75,25 @@ def failure_status(error: ApiError) -> Document:
 
 
 async def relay(client: CommandClient, duplex: Duplex) -> None:
-    """Carry both ways until one side has ended."""
-    up = asyncio.create_task(_up(client, duplex))
-    down = asyncio.create_task(_down(client, duplex))
+    """Relay input and output until either side ends."""
+    input_task = asyncio.create_task(_relay_input(client, duplex))
+    output_task = asyncio.create_task(_relay_output(client, duplex))
     try:
-        await asyncio.wait({up, down}, return_when=asyncio.FIRST_COMPLETED)
-        if down.done():
-            await client.finish(down.result())
+        await asyncio.wait({input_task, output_task}, return_when=asyncio.FIRST_COMPLETED)
+        if output_task.done():
+            await client.finish(output_task.result())
     finally:
-        for task in (up, down):
+        for task in (input_task, output_task):
             task.cancel()
-        await asyncio.gather(up, down, return_exceptions=True)
+        await asyncio.gather(input_task, output_task, return_exceptions=True)
 
 
-async def _up(client: CommandClient, duplex: Duplex) -> None:
+async def _relay_input(client: CommandClient, duplex: Duplex) -> None:
     while (frame := await client.receive()) is not None:
         await duplex.send(frame)
 
 
-async def _down(client: CommandClient, duplex: Duplex) -> Document:
+async def _relay_output(client: CommandClient, duplex: Duplex) -> Document:
     """Relay output; return the outcome."""
     try:
         while (frame := await duplex.receive()) is not None:
@@ -197,12 +196,12 @@ class SpdyClient:
         self._pumps = [asyncio.create_task(pump()) for name, pump in pumps.items() if name in streams]
 
     async def receive(self) -> StreamFrame | None:
-        taken = asyncio.ensure_future(self._frames.get())
+        next_frame = asyncio.ensure_future(self._frames.get())
         try:
-            await asyncio.wait({taken, self._reader}, return_when=asyncio.FIRST_COMPLETED)
-            return taken.result() if taken.done() else None
+            await asyncio.wait({next_frame, self._reader}, return_when=asyncio.FIRST_COMPLETED)
+            return next_frame.result() if next_frame.done() else None
         finally:
-            taken.cancel()
+            next_frame.cancel()
 
     async def send(self, frame: StreamFrame) -> None:
         kind = frame.WhichOneof("frame")
@@ -236,7 +235,7 @@ class SpdyClient:
 
 
 def negotiated(request: web.Request, served: tuple[str, ...]) -> str:
-    """The stream protocol that client and server share. Raises ApiError 403."""
+    """Return the stream protocol that client and server share. Raises ApiError 403."""
     offered = [
         word.strip() for line in request.headers.getall("X-Stream-Protocol-Version", ()) for word in line.split(",")
     ]
@@ -252,31 +251,31 @@ def negotiated(request: web.Request, served: tuple[str, ...]) -> str:
     )
 
 
-async def _streams_of(session: SpdySession, reader: asyncio.Task[None], wanted: set[str]) -> dict[str, SpdyStream]:
-    """The streams that the client opens. Raises ConnectionError when it goes away first, TimeoutError when it does
-    not open all.
-    """
-    found: dict[str, SpdyStream] = {}
+async def _accept_streams(
+    session: SpdySession, reader: asyncio.Task[None], expected: set[str]
+) -> dict[str, SpdyStream]:
+    """Wait until the client has opened the expected streams. Raises ConnectionError, TimeoutError."""
+    streams: dict[str, SpdyStream] = {}
     async with asyncio.timeout(CREATE_S):
-        while not wanted <= found.keys():
+        while not expected <= streams.keys():
             stream = await session.accept()
             if stream is None or reader.done():
                 raise ConnectionResetError("the client disconnected before opening its streams")
             kind = stream.headers.get("streamtype", "")
-            if kind in wanted:
-                found[kind] = stream
+            if kind in expected:
+                streams[kind] = stream
             else:
                 await stream.cancel()
-    return found
+    return streams
 
 
 def expected_streams(start: Start, protocol: str) -> set[str]:
-    """What a SPDY client opens, by what it asks for and the protocol's version."""
-    wanted = {"error"}
-    wanted |= {name for name in ("stdin", "stdout", "stderr") if getattr(start, name)}
+    """Return the stream types that a SPDY client opens for this command and protocol version."""
+    expected = {"error"}
+    expected |= {name for name in ("stdin", "stdout", "stderr") if getattr(start, name)}
     if start.tty and protocol.startswith(("v3", "v4")):
-        wanted.add("resize")
-    return wanted
+        expected.add("resize")
+    return expected
 
 
 # --- both --------------------------------------------------------------------------------------------------------------
@@ -289,13 +288,13 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
     if requests_upgrade(request, "websocket"):
         websocket = await accept_websocket(request, PROTOCOLS)
         client = SocketClient(request, websocket, start)
-        beside = (asyncio.create_task(client.greet(GREETING_S)), asyncio.create_task(client.ping()))
+        background = (asyncio.create_task(client.greet(GREETING_S)), asyncio.create_task(client.ping()))
         try:
             await relay(client, duplex)
         finally:
-            for task in beside:
+            for task in background:
                 task.cancel()
-            await asyncio.gather(*beside, return_exceptions=True)
+            await asyncio.gather(*background, return_exceptions=True)
         return websocket
     if not requests_upgrade(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
@@ -306,7 +305,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
     session = SpdySession(transport)
     reader = asyncio.create_task(session.run())
     try:
-        streams = await _streams_of(session, reader, expected_streams(start, protocol))
+        streams = await _accept_streams(session, reader, expected_streams(start, protocol))
         spdy = SpdyClient(session, reader, streams, protocol)
         try:
             await relay(spdy, duplex)

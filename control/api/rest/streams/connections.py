@@ -1,11 +1,11 @@
-"""The connections below a stream: a raw one that was an HTTP request before, and a WebSocket that carries bytes.
+"""The transports of streams: an upgraded HTTP connection, or a WebSocket that carries bytes.
 
 aiohttp hands the bytes after a request to whatever parser its connection is given: here an `InputBuffer`, which keeps a
 bounded amount and stops reading beyond that.
 
-A client that is slow is waited for, for hours if need be (a terminal that someone stopped); one that vanished is
-noticed. The kernel reports a client that closed its connection; while reading is paused, that shows at the next ping of the
-layer above. A client whose host is gone sends nothing, so `keepalive` ends a connection whose retransmissions or window
+A slow client, such as a stopped terminal, is waited for without a time limit, but a lost client must be detected. The
+kernel reports a client that closed its connection; while reading is paused, that shows at the next ping of the layer
+above. A client whose host is gone sends nothing, so `keepalive` ends a connection whose retransmissions or window
 probes stay unanswered. (TCP_USER_TIMEOUT won't do: it also ends connections to slow clients.)
 """
 
@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 
 class InputBuffer:
-    """What comes on an upgraded connection: a parser for the protocol of its transport."""
+    """Buffers the input of an upgraded connection. aiohttp uses it as the connection's parser."""
 
     def __init__(self, transport: asyncio.Transport | None) -> None:
         self._transport = transport
@@ -46,7 +46,7 @@ class InputBuffer:
         self._ended = self._transport is None  # the other side has closed, or the connection broke
 
     def feed_data(self, data: bytes) -> tuple[bool, bytes]:
-        """For aiohttp: bytes came."""
+        """Buffer received bytes. Called by aiohttp."""
         self._data += data
         if len(self._data) > READ_BUFFER_BYTES and not self._paused:
             self._pause(True)
@@ -54,7 +54,7 @@ class InputBuffer:
         return False, b""
 
     def feed_eof(self) -> None:
-        """For aiohttp: no more will come."""
+        """Mark the end of the input. Called by aiohttp."""
         self._ended = True
         self._changed.set()
 
@@ -74,7 +74,7 @@ class InputBuffer:
     def _pause(self, paused: bool) -> None:
         """Pause the transport directly: aiohttp's flow control only covers HTTP bodies."""
         self._paused = paused
-        transport: Any = self._transport  # of either event loop: they share no class
+        transport: Any = self._transport  # asyncio's and uvloop's transports have no common class
         if transport.is_closing():
             return
         if paused:
@@ -84,20 +84,20 @@ class InputBuffer:
 
 
 class UpgradedConnection:
-    """An HTTP connection after its upgrade, to a client or a server: bytes both ways. `peer` names who is at its other end."""
+    """A byte stream over an upgraded HTTP connection. `peer` ("client" or "server") names the other end in errors."""
 
     def __init__(self, protocol: Any, peer: str, *body: aiohttp.StreamReader) -> None:
-        """`body`: of a server's answer, where aiohttp would have put what comes next."""
+        """For a connection to a server, `body` is the response's stream reader, which aiohttp requires."""
         self._protocol = protocol
         self._peer = peer
-        self._intake = InputBuffer(protocol.transport)
-        protocol.set_parser(self._intake, *body)
+        self._input = InputBuffer(protocol.transport)
+        protocol.set_parser(self._input, *body)
 
     @classmethod
     async def take_over(
         cls, request: web.Request, headers: dict[str, str]
     ) -> tuple[web.StreamResponse, UpgradedConnection]:
-        """Answer 101 to a client; its connection is ours from then on."""
+        """Send 101 Switching Protocols to a client, and take its connection over from aiohttp."""
         response = web.StreamResponse(status=101, headers={"Connection": "Upgrade", **headers})
         response.force_close()
         response.headers["Connection"] = "Upgrade"
@@ -105,13 +105,13 @@ class UpgradedConnection:
         return response, cls(request.protocol, "client")
 
     @classmethod
-    def answered(cls, answer: aiohttp.ClientResponse) -> UpgradedConnection:
-        """The connection on which a server has answered 101."""
-        connection: Any = answer.connection
-        return cls(connection.protocol, "server", answer.content)
+    def answered(cls, response: aiohttp.ClientResponse) -> UpgradedConnection:
+        """Take over the connection on which a server has answered 101."""
+        connection: Any = response.connection
+        return cls(connection.protocol, "server", response.content)
 
     async def read(self) -> bytes:
-        return await self._intake.read()
+        return await self._input.read()
 
     async def write(self, data: bytes) -> None:
         await _write(self._protocol, data, self._peer)
@@ -142,7 +142,7 @@ class ChannelWriter:
         self.channels = Channels(websocket.ws_protocol or "")
 
     async def send(self, channel: int, data: bytes) -> None:
-        """The data is discarded if the client is gone, which the reader of the WebSocket notices."""
+        """Send data. It is discarded if the client is gone, which the reader of the WebSocket notices."""
         if not self._websocket.closed:
             with suppress(ConnectionError):
                 await _write(self._protocol, self.channels.encode(channel, data), "client")
@@ -184,15 +184,15 @@ async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in KEEPALIVE:
         sock.setsockopt(socket.IPPROTO_TCP, option, value)
-    listening = asyncio.create_task(_listen(transport, sock))
+    monitor = asyncio.create_task(_abort_when_dead(transport, sock))
     try:
         yield
     finally:
-        listening.cancel()
-        await asyncio.gather(listening, return_exceptions=True)
+        monitor.cancel()
+        await asyncio.gather(monitor, return_exceptions=True)
 
 
-async def _listen(transport: Any, sock: socket.socket) -> None:
+async def _abort_when_dead(transport: Any, sock: socket.socket) -> None:
     while not transport.is_closing():
         await asyncio.sleep(TCP_STATE_POLL_S)
         # struct tcp_info: state, ca_state, retransmits, probes, one byte each; an answer sets both counts to 0.
@@ -205,7 +205,7 @@ async def accept_websocket(request: web.Request, served: tuple[str, ...]) -> web
     """Answer a WebSocket handshake, with the first of the client's subprotocols that is served.
 
     Raises:
-        ApiError: 400, the client asks for none that is.
+        ApiError: 400 if none of the client's subprotocols is served.
     """
     offered = subprotocols(request)
     if offered and not set(offered) & set(served):
@@ -223,24 +223,26 @@ async def accept_websocket(request: web.Request, served: tuple[str, ...]) -> web
 
 async def while_open(websocket: web.WebSocketResponse, work: Coroutine[Any, Any, T]) -> T | None:
     """Run send-only work until it is done or the client closes (then return None). Messages from the client are ignored."""
-    working = asyncio.ensure_future(work)
-    leaving = asyncio.ensure_future(_left(websocket))
+    work_task = asyncio.ensure_future(work)
+    closed = asyncio.ensure_future(_wait_for_close(websocket))
     try:
-        await asyncio.wait((working, leaving), return_when=asyncio.FIRST_COMPLETED)
-        return working.result() if working.done() else None
+        await asyncio.wait((work_task, closed), return_when=asyncio.FIRST_COMPLETED)
+        return work_task.result() if work_task.done() else None
     finally:
-        for task in (working, leaving):
+        for task in (work_task, closed):
             task.cancel()
-        await asyncio.gather(working, leaving, return_exceptions=True)
+        await asyncio.gather(work_task, closed, return_exceptions=True)
 
 
-async def _left(websocket: web.WebSocketResponse) -> None:
+async def _wait_for_close(websocket: web.WebSocketResponse) -> None:
     async for _ in websocket:
         pass
 
 
 def subprotocols(request: web.Request) -> list[str]:
-    """The WebSocket subprotocols that a client offers, in its order; a bearer token sent as a subprotocol is left out."""
+    """Return the WebSocket subprotocols that a client offers, in its order; a bearer token sent as a subprotocol is
+    left out.
+    """
     return [
         word.strip()
         for line in request.headers.getall("Sec-WebSocket-Protocol", ())

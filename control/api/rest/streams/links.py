@@ -1,7 +1,7 @@
 """Rewrites links in HTML pages that are served through the proxy subresource.
 
-A page knows nothing of the proxy's path: what it links to from the root (`/style.css`) would lead to the API server's
-own paths. Such links are made to begin with the proxy's path, as Kubernetes does; relative ones work as they are.
+A page does not know the proxy's path, so its absolute links (`/style.css`) would lead to the API server's own paths.
+They get the proxy's path as a prefix, as Kubernetes does; relative ones work as they are.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ _LINK: Final = re.compile(
 
 
 def with_prefix(page: bytes, prefix: str) -> bytes:
-    """A page whose links from the root begin with `prefix`.
+    """Add `prefix` to the links in a page that are absolute paths.
 
     >>> with_prefix(b'<a href="/x">/y</a> <a href="z"> <img src=//cdn/i>', "/proxy")
     b'<a href="/proxy/x">/y</a> <a href="z"> <img src=//cdn/i>'
     """
-    before = prefix.encode()
+    encoded_prefix = prefix.encode()
 
-    def tag(found: re.Match[bytes]) -> bytes:
-        text = found.group()
+    def rewrite_tag(match: re.Match[bytes]) -> bytes:
+        text = match.group()
         if text.startswith(b"<!--"):
             return text
-        end = text.index(b">") + 1  # of the tag; a script follows
-        return _LINK.sub(lambda link: link.group() + before, text[:end]) + text[end:]
+        end = text.index(b">") + 1  # only the opening tag, not a script's body
+        return _LINK.sub(lambda link: link.group() + encoded_prefix, text[:end]) + text[end:]
 
-    return _TAG.sub(tag, page)
+    return _TAG.sub(rewrite_tag, page)
 
 
 def with_prefix_encoded(page: bytes, encoding: str, prefix: str) -> bytes:

@@ -25,12 +25,12 @@ PROTOCOLS: Final = ("binary.k8s.io", BASE64)  # of WebSockets
 
 
 def parse_flag(value: str | None) -> bool:
-    """A flag in a query: absent, "0" and "false" are no, everything else is yes."""
+    """Parse a boolean query parameter. It is false if it is absent, empty, "0" or "false"."""
     return value is not None and value.lower() not in ("", "0", "false")
 
 
 def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsRequest:
-    """The request that a query makes. Raises ApiError 422 with every parameter that is wrong."""
+    """Build a LogsRequest from query parameters. Raises ApiError 422 with every parameter that is wrong."""
     request = LogsRequest(
         namespace=namespace,
         pod=pod,
@@ -42,7 +42,7 @@ def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsReque
         stream=query.get("stream", ""),
     )
     causes: list[Cause] = []
-    for name, least in (("tailLines", 0), ("sinceSeconds", 1), ("limitBytes", 1)):
+    for name, minimum in (("tailLines", 0), ("sinceSeconds", 1), ("limitBytes", 1)):
         text = query.get(name, "")
         if not text:
             continue
@@ -52,8 +52,8 @@ def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsReque
                 "BadRequest", f'strconv.ParseInt: parsing "{text}": invalid syntax ({name} must be a number)'
             )
         number = int(text)
-        if number < least:
-            rule = "must be greater than 0" if least else "must be greater than or equal to 0"
+        if number < minimum:
+            rule = "must be greater than 0" if minimum else "must be greater than or equal to 0"
             causes.append(Cause("FieldValueInvalid", f"Invalid value: {number}: {rule}", name))
             continue
         match name:
@@ -85,18 +85,18 @@ def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsReque
 
 
 async def serve_log(request: web.BaseRequest, duplex: Duplex) -> web.StreamResponse:
-    """Answer with a log that was asked for. Raises ApiError: the agent refused."""
+    """Stream a log from the agent to the client. Raises ApiError if the agent refuses."""
     first = await duplex.receive()
     if first is None:
         raise unavailable(BROKEN)
     if first.WhichOneof("frame") == "refused":
         raise refusal(first.refused)
     if isinstance(request, web.Request) and requests_upgrade(request, "websocket"):
-        return await _in_messages(request, first, duplex)
+        return await _serve_websocket(request, first, duplex)
     response = web.StreamResponse(headers={"Content-Type": "text/plain", "Cache-Control": "no-cache, private"})
     response.enable_chunked_encoding()
     await response.prepare(request)
-    if not await _carry(first, duplex, response.write):
+    if not await _relay(first, duplex, response.write):
         response.force_close()
         if request.transport is not None:
             request.transport.abort()  # a cut body is the only way left to say that something is missing
@@ -105,7 +105,7 @@ async def serve_log(request: web.BaseRequest, duplex: Duplex) -> web.StreamRespo
     return response
 
 
-async def _carry(first: StreamFrame, duplex: Duplex, write: Callable[[bytes], Awaitable[None]]) -> bool:
+async def _relay(first: StreamFrame, duplex: Duplex, write: Callable[[bytes], Awaitable[None]]) -> bool:
     """Relay the log, piece by piece; return whether it was complete."""
     frame: StreamFrame | None = first
     while frame is not None and frame.WhichOneof("frame") == "stdout":
@@ -118,8 +118,8 @@ async def _carry(first: StreamFrame, duplex: Duplex, write: Callable[[bytes], Aw
     return frame is not None and frame.WhichOneof("frame") == "exit"
 
 
-async def _in_messages(request: web.Request, first: StreamFrame, duplex: Duplex) -> web.StreamResponse:
-    """The log in the messages of a WebSocket: as it is, or in base64 for clients that can only read text."""
+async def _serve_websocket(request: web.Request, first: StreamFrame, duplex: Duplex) -> web.StreamResponse:
+    """Send the log as WebSocket messages: in binary, or in base64 for clients that can only read text."""
     websocket = await accept_websocket(request, PROTOCOLS)
 
     async def write(data: bytes) -> None:
@@ -128,6 +128,6 @@ async def _in_messages(request: web.Request, first: StreamFrame, duplex: Duplex)
         else:
             await websocket.send_bytes(data)
 
-    whole = await while_open(websocket, _carry(first, duplex, write))
-    await websocket.close(code=WSCloseCode.OK if whole else WSCloseCode.INTERNAL_ERROR)
+    complete = await while_open(websocket, _relay(first, duplex, write))
+    await websocket.close(code=WSCloseCode.OK if complete else WSCloseCode.INTERNAL_ERROR)
     return websocket

@@ -2,7 +2,7 @@
 
     /api/v1/nodes/[SCHEME:]NAME[:PORT]/proxy/PATH        scheme and port are ignored: an agent has neither
 
-Only reading is possible. Which right a page requires: `control.api.authorization.kubelet`.
+Only reading is possible. `control.api.authorization.kubelet` defines the permission for each page.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from steersman.v1.streams_pb2 import PageStart
 
 
 def page_start(target: Target, path: str, query: str) -> PageStart:
-    """What to ask of the agent. Raises ApiError 400."""
+    """Build the request for the agent. Raises ApiError 400."""
     return PageStart(node=split_name(target.name)[1], path=path.strip("/"), query=query)
 
 
@@ -41,7 +41,7 @@ def require_page(context: ApiContext, target: Target, start: PageStart) -> None:
 
 
 async def serve_page(request: web.BaseRequest, duplex: Duplex) -> web.StreamResponse:
-    """Hand an agent's page on as it comes. Raises ApiError."""
+    """Stream an agent's response to the client. Raises ApiError."""
     response: web.StreamResponse | None = None
     while (frame := await duplex.receive()) is not None:
         match frame.WhichOneof("frame"):

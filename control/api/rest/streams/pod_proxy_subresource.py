@@ -48,7 +48,7 @@ Dial = Callable[[str, str, int], Awaitable[Duplex]]  # namespace, pod, port; rai
 
 
 def split_name(text: str) -> tuple[str, str, str]:
-    """Scheme, name and port of `[SCHEME:]NAME[:PORT]`.
+    """Return the scheme, name and port in `[SCHEME:]NAME[:PORT]`.
 
     >>> split_name("https:web:443")
     ('https', 'web', '443')
@@ -75,7 +75,7 @@ def split_name(text: str) -> tuple[str, str, str]:
 
 
 def pod_port(pod: Pod, port: str) -> int:
-    """The port of a pod that a request means. Raises ApiError 400."""
+    """Resolve a port name or number on a pod. The default is its first port, or 80. Raises ApiError 400."""
     declared = [p for container in pod.spec.containers for p in container.ports]
     if not port:
         return declared[0].container_port if declared else 80
@@ -86,13 +86,13 @@ def pod_port(pod: Pod, port: str) -> int:
 
 
 def service_port(service: Service, port: str) -> str:
-    """The name of the port of a service that a request means. Raises ApiError 503."""
+    """Return the name of the Service port with this name or number. Raises ApiError 503."""
     ports = service.spec.ports
     if not port and len(ports) == 1:
         return ports[0].name
-    for one in ports:
-        if port in (one.name, str(one.port)) and port:
-            return one.name
+    for candidate in ports:
+        if port in (candidate.name, str(candidate.port)) and port:
+            return candidate.name
     raise unavailable(f'no service port "{port}" found for service "{service.name}"', retry_after=0)
 
 
@@ -114,14 +114,14 @@ class ProxySubresource:
         """Forward a request to one of a service's ready pods. Raises ApiError."""
         scheme, service_name, port = split_name(name)
         service = await self._client.get(Service, service_name, namespace)
-        wanted = service_port(service, port)
+        port_name = service_port(service, port)
         slices = await self._client.list(EndpointSlice, namespace, labels=f"{SERVICE_NAME}={service_name}")
         backends = [
-            (endpoint.target_ref.name, one.port)
-            for piece in slices.items
-            for one in piece.ports
-            if (one.name or "") == wanted and one.port
-            for endpoint in piece.endpoints
+            (endpoint.target_ref.name, slice_port.port)
+            for endpoint_slice in slices.items
+            for slice_port in endpoint_slice.ports
+            if (slice_port.name or "") == port_name and slice_port.port
+            for endpoint in endpoint_slice.endpoints
             if endpoint.conditions.ready is not False
             and endpoint.target_ref is not None
             and endpoint.target_ref.kind == "Pod"
@@ -134,14 +134,14 @@ class ProxySubresource:
     async def _forward_request(
         self, request: web.Request, scheme: str, namespace: str, pod: str, port: int, path: str
     ) -> web.StreamResponse:
-        if (there := _with_slash(request, path)) is not None:
-            return web.Response(status=301, headers={"Location": there})
+        if (location := _with_slash(request, path)) is not None:
+            return web.Response(status=301, headers={"Location": location})
         duplex = await self._dial(namespace, pod, port)
-        ours, theirs = socket.socketpair()
-        ours.setblocking(False)
-        theirs.setblocking(False)
+        http_socket, pump_socket = socket.socketpair()
+        http_socket.setblocking(False)
+        pump_socket.setblocking(False)
         pump = Pump(duplex, head_only=request.method == "HEAD" and scheme == "http")
-        pumping = asyncio.create_task(pump.run(theirs))
+        pumping = asyncio.create_task(pump.run(pump_socket))
         tls = _unchecked_tls() if scheme == "https" else None
         url = URL.build(
             scheme="http",
@@ -151,7 +151,7 @@ class ProxySubresource:
             query_string=request.rel_url.raw_query_string,
             encoded=True,
         )
-        connector = Connector(ours, tls)
+        connector = Connector(http_socket, tls)
         try:
             async with aiohttp.ClientSession(
                 connector=connector,
@@ -162,20 +162,20 @@ class ProxySubresource:
                 body = request.content if request.body_exists else None
                 async with session.request(
                     request.method, url, headers=_headers(request), data=body, allow_redirects=False
-                ) as answer:
-                    return await _answer(request, answer, path)
+                ) as upstream:
+                    return await _relay_response(request, upstream, path)
         except aiohttp.ClientError as error:
             raise unavailable(f"error trying to reach service: {pump.problem or error}", retry_after=0) from None
         finally:
             pumping.cancel()
             await asyncio.gather(pumping, return_exceptions=True)
-            ours.close()
-            theirs.close()
+            http_socket.close()
+            pump_socket.close()
             await duplex.close()
 
 
 def _with_slash(request: web.Request, path: str) -> str | None:
-    """Where browsers are sent from `…/proxy`: to `…/proxy/`, which the links of the page there are relative to."""
+    """Return the redirect from `…/proxy` to `…/proxy/`, which relative links need, or None if none is needed."""
     raw_path, mark, query = request.raw_path.partition("?")
     if path or raw_path.endswith("/") or request.method not in ("GET", "HEAD"):
         return None
@@ -190,71 +190,70 @@ def _unchecked_tls() -> ssl.SSLContext:
     return context
 
 
-def forwarded_headers(headers: Mapping[str, str], *but: str) -> list[tuple[str, str]]:
-    """A request's headers for another server: without those of the connection, without credentials, and without those
-    that begin with one of `but` (lower case).
+def forwarded_headers(headers: Mapping[str, str], *excluded_prefixes: str) -> list[tuple[str, str]]:
+    """Return the headers to forward. Hop-by-hop headers, credentials and `excluded_prefixes` (lower case) are removed.
 
     >>> token = "base64url.bearer.authorization.k8s.io.eA"
     >>> forwarded_headers({"Accept": "a", "Authorization": "Bearer x", "Sec-WebSocket-Protocol": f"v4, {token}"})
     [('Accept', 'a'), ('Sec-WebSocket-Protocol', 'v4')]
     """
-    found = []
+    forwarded = []
     for name, value in headers.items():
         lower = name.lower()
-        if lower in HOP_BY_HOP or lower in STRIPPED_HEADERS or lower.startswith(("impersonate-", *but)):
+        if lower in HOP_BY_HOP or lower in STRIPPED_HEADERS or lower.startswith(("impersonate-", *excluded_prefixes)):
             continue
         if lower == "sec-websocket-protocol":  # browsers' way to send a token
-            kept = (one.strip() for one in value.split(",") if SUBPROTOCOL_PREFIX not in one)
-            value = ", ".join(kept)
+            protocols = (protocol.strip() for protocol in value.split(",") if SUBPROTOCOL_PREFIX not in protocol)
+            value = ", ".join(protocols)
         if value or lower != "sec-websocket-protocol":
-            found.append((name, value))
-    return found
+            forwarded.append((name, value))
+    return forwarded
 
 
 def _headers(request: web.Request) -> list[tuple[str, str]]:
-    handed = forwarded_headers(request.headers)
+    headers = forwarded_headers(request.headers)
     if request.content_length is not None:
-        handed.append(("Content-Length", str(request.content_length)))
+        headers.append(("Content-Length", str(request.content_length)))
     host = request.headers.get("Host", "")
-    handed += upgrade_headers(request.headers)
-    return [*handed, ("Host", host), ("X-Forwarded-Proto", "https"), ("X-Forwarded-Host", host)]
+    headers += upgrade_headers(request.headers)
+    return [*headers, ("Host", host), ("X-Forwarded-Proto", "https"), ("X-Forwarded-Host", host)]
 
 
 class ForwardedResponse(web.StreamResponse):
     """Another server's response. Unlike aiohttp's default, it adds no Content-Type if there was none."""
 
     async def _prepare_headers(self) -> None:
-        typed = "Content-Type" in self.headers
+        has_type = "Content-Type" in self.headers
         await super()._prepare_headers()
-        if not typed:
+        if not has_type:
             self.headers.popall("Content-Type", None)
 
 
-async def _answer(request: web.Request, answer: aiohttp.ClientResponse, path: str) -> web.StreamResponse:
-    if answer.status == SWITCHING:
-        return await join(request, answer)
-    response = ForwardedResponse(status=answer.status, reason=answer.reason)
-    for name, value in answer.headers.items():
+async def _relay_response(request: web.Request, upstream: aiohttp.ClientResponse, path: str) -> web.StreamResponse:
+    if upstream.status == SWITCHING:
+        return await join(request, upstream)
+    response = ForwardedResponse(status=upstream.status, reason=upstream.reason)
+    for name, value in upstream.headers.items():
         if name.lower() not in HOP_BY_HOP:
             response.headers.add(name, _relocated(request, value, path) if name.lower() == "location" else value)
     page = b""
-    if answer.content_type == "text/html" and request.method != "HEAD":
-        while len(page) <= PAGE_MAX and (piece := await answer.content.read(PAGE_MAX)):
+    if upstream.content_type == "text/html" and request.method != "HEAD":
+        while len(page) <= PAGE_MAX and (piece := await upstream.content.read(PAGE_MAX)):
             page += piece
         if len(page) <= PAGE_MAX:
-            page = with_prefix_encoded(page, answer.headers.get("Content-Encoding", ""), _proxy_path(request, path))
+            page = with_prefix_encoded(page, upstream.headers.get("Content-Encoding", ""), _proxy_path(request, path))
             response.headers.popall("Content-Length", None)
     await response.prepare(request)
     if page:
         await response.write(page)
-    async for chunk in answer.content.iter_chunked(32 << 10):
+    async for chunk in upstream.content.iter_chunked(32 << 10):
         await response.write(chunk)
     await response.write_eof()
     return response
 
 
 def _relocated(request: web.Request, location: str, path: str) -> str:
-    """A redirect to a path of the pod, as a path below the proxy's."""
+    """Add the proxy's path to a redirect whose location is an absolute path."""
     parts = urlsplit(location)
     if parts.scheme or parts.netloc or not location.startswith("/"):
         return location
@@ -262,6 +261,6 @@ def _relocated(request: web.Request, location: str, path: str) -> str:
 
 
 def _proxy_path(request: web.Request, path: str) -> str:
-    """The part of a request's path that leads to the pod; `path`: what follows it."""
+    """Return the request's path up to `/proxy`. `path` is the part after that."""
     raw = request.rel_url.raw_path
     return raw.removesuffix(path).rstrip("/") if path else raw.rstrip("/")

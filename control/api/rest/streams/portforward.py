@@ -1,10 +1,10 @@
-"""Port-forward: connections of a client, each a stream of its own to the pod's agent.
+"""Port forwarding. Each of a client's connections gets its own stream to the pod's agent.
 
 There are three transports. SPDY, raw or inside a WebSocket (`SPDY/3.1+portforward.k8s.io`): the client opens for each
 connection an error and a data stream, which share a `requestid` and name the `port`. And plain WebSocket
 (`v4.channel.k8s.io`): the ports are named in the URL, and each has one connection, on the channels 2i (data) and 2i+1
-(errors); both begin with the port, two bytes, low one first. An error of one connection is reported on its error stream and
-affects no other.
+(errors); both begin with the port as two little-endian bytes. An error of one connection is reported on its error
+stream and affects no other.
 """
 
 from __future__ import annotations
@@ -70,19 +70,19 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
 async def _serve_spdy(transport: ByteStream, dial: Dial) -> None:
     session = SpdySession(transport)
     reader = asyncio.create_task(session.run())
-    halves: dict[str, SpdyStream] = {}
+    unpaired: dict[str, SpdyStream] = {}
     connections: set[asyncio.Task[None]] = set()
     try:
         while (stream := await session.accept()) is not None:
             kind = stream.headers.get("streamtype", "")
-            if kind not in ("data", "error") or len(halves) >= MAX_UNPAIRED_STREAMS:
+            if kind not in ("data", "error") or len(unpaired) >= MAX_UNPAIRED_STREAMS:
                 await stream.cancel()
                 continue
             number = stream.number if kind == "error" else stream.number - 2
             request_id = stream.headers.get("requestid") or str(number)
-            other = halves.pop(request_id, None)
+            other = unpaired.pop(request_id, None)
             if other is None or other.headers.get("streamtype") == kind:
-                halves[request_id] = stream
+                unpaired[request_id] = stream
                 continue
             data, error = (stream, other) if kind == "data" else (other, stream)
             task = asyncio.create_task(_connection(session, data, error, dial))
@@ -115,10 +115,10 @@ async def _forward_stream(data: SpdyStream, dial: Dial) -> str:
         return f"unable to parse {port!r} as a port"
     try:
         duplex = await dial(int(port))
-    except ApiError as refused:
-        return refused.message
+    except ApiError as refusal:
+        return refusal.message
 
-    async def up() -> None:
+    async def relay_input() -> None:
         while chunk := await data.read():
             await duplex.send(StreamFrame(stdin=chunk))
         await duplex.send(StreamFrame(close_stdin=True))
@@ -126,12 +126,12 @@ async def _forward_stream(data: SpdyStream, dial: Dial) -> str:
             async with asyncio.timeout(HALF_CLOSED_S):
                 await data.reset.wait()
 
-    return await _joined(duplex, up(), data.write)
+    return await _relay(duplex, relay_input(), data.write)
 
 
-async def _joined(duplex: Duplex, up: Awaitable[None], write: Callable[[bytes], Awaitable[None]]) -> str:
-    """Run both directions until the pod has closed, or `up` returns because the client gave up."""
-    tasks = [asyncio.ensure_future(up), asyncio.ensure_future(_down(duplex, write))]
+async def _relay(duplex: Duplex, relay_input: Awaitable[None], write: Callable[[bytes], Awaitable[None]]) -> str:
+    """Run both directions until the pod has closed, or `relay_input` returns because the client gave up."""
+    tasks = [asyncio.ensure_future(relay_input), asyncio.ensure_future(_relay_output(duplex, write))]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return str(tasks[1].result()) if tasks[1].done() else ""
@@ -142,7 +142,7 @@ async def _joined(duplex: Duplex, up: Awaitable[None], write: Callable[[bytes], 
         await duplex.close()
 
 
-async def _down(duplex: Duplex, write: Callable[[bytes], Awaitable[None]]) -> str:
+async def _relay_output(duplex: Duplex, write: Callable[[bytes], Awaitable[None]]) -> str:
     """Relay the pod's data; return the error, if any."""
     try:
         while (frame := await duplex.receive()) is not None:
@@ -179,7 +179,7 @@ async def _serve_channels(
     queues: list[asyncio.Queue[bytes]] = [asyncio.Queue(MAX_QUEUED_MESSAGES) for _ in ports]
 
     async def connection(index: int, port: int) -> None:
-        async def up() -> None:
+        async def relay_input() -> None:
             while True:
                 for frame in input_frames(await queues[index].get()):
                     await duplex.send(frame)
@@ -188,10 +188,10 @@ async def _serve_channels(
             await writer.send(channel, port.to_bytes(2, "little"))
         try:
             duplex = await dial(port)
-        except ApiError as refused:
-            await writer.send(2 * index + 1, refused.message.encode())
+        except ApiError as refusal:
+            await writer.send(2 * index + 1, refusal.message.encode())
             return
-        problem = await _joined(duplex, up(), lambda data: writer.send(2 * index, data))
+        problem = await _relay(duplex, relay_input(), lambda data: writer.send(2 * index, data))
         if problem:
             await writer.send(2 * index + 1, problem.encode())
 

@@ -1,5 +1,4 @@
-"""The subresources of pods, services and nodes that are streams: which they are, who may use them, and what they ask of
-the agent.
+"""Authorizes and serves the streaming subresources of pods, Services and nodes.
 
 Any member serves them: `connect` reaches the pod's agent through the leader, wherever that is.
 """
@@ -35,7 +34,7 @@ class Streams:
 
     Args:
         connect: opens a stream to a pod's agent for an authorized caller (`SessionService.connect`).
-        client: reads what a proxy needs to know, as the member itself.
+        client: reads pods, Services and endpoints for proxies, as the member itself.
     """
 
     def __init__(self, context: ApiContext, connect: Connect, client: AsyncClient) -> None:
@@ -44,7 +43,7 @@ class Streams:
         self._client = client
 
     def by_subresource(self) -> Mapping[str, Stream]:
-        """What the router hands over, by the subresource's name."""
+        """Return the router's handler for each subresource."""
         return {
             "exec": self._exec,
             "attach": self._attach,
@@ -54,11 +53,11 @@ class Streams:
         }
 
     async def _log(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        self._allow(request, ("GET",))
+        self._require_method(request, ("GET",))
         self._require(target, "get")
         logs_request = log_request(target.namespace, target.name, cast(web.Request, request).query)
-        if await self._is_unplaced(target):
-            return web.Response(status=204)  # nothing was written yet, and that is no error
+        if await self._is_unscheduled(target):
+            return web.Response(status=204)  # no log yet, which is not an error
         duplex = await self._connect(StreamFrame(logs=logs_request))
         try:
             async with keepalive(request):
@@ -73,7 +72,7 @@ class Streams:
             pod=target.name,
             container=query.get("container", ""),
             command=query.getall("command", []),
-            **_streams(query),
+            **_stream_flags(query),
         )
         if not start.command:
             raise bad_request("you must specify at least one command for the container")
@@ -82,14 +81,14 @@ class Streams:
     async def _attach(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
         query = cast(web.Request, request).query
         start = AttachStart(
-            namespace=target.namespace, pod=target.name, container=query.get("container", ""), **_streams(query)
+            namespace=target.namespace, pod=target.name, container=query.get("container", ""), **_stream_flags(query)
         )
         return await self._command(request, target, start, StreamFrame(attach=start))
 
     async def _command(
         self, request: web.BaseRequest, target: Target, start: ExecStart | AttachStart, frame: StreamFrame
     ) -> web.StreamResponse:
-        self._upgradable(request, target)
+        self._authorize_upgrade(request, target)
         if not (start.stdin or start.stdout or start.stderr):
             raise bad_request("you must specify at least 1 of stdin, stdout, stderr")
         await self._admit(target, options_of(start))
@@ -103,7 +102,7 @@ class Streams:
             await duplex.close()
 
     async def _port_forward(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        self._upgradable(request, target)
+        self._authorize_upgrade(request, target)
         pods = self._context.registry.find(kind="Pod")
         if await self._context.store.get(pods.key(target.namespace, target.name)) is None:
             raise ApiError("NotFound", f'pods "{target.name}" not found', kind="pods", name=target.name)
@@ -143,7 +142,7 @@ class Streams:
         path, _, query = request.raw_path.partition("?")
         start = page_start(target, node_path(path), query)
         require_page(self._context, target, start)
-        self._allow(request, ("GET", "HEAD"))
+        self._require_method(request, ("GET", "HEAD"))
         await self._admit(target, {"path": node_path(path)})
         duplex = await self._connect(StreamFrame(page=start))
         try:
@@ -152,17 +151,17 @@ class Streams:
         finally:
             await duplex.close()
 
-    async def _is_unplaced(self, target: Target) -> bool:
-        """Whether the pod is there and bound to no node."""
-        held = await self._context.store.get(target.resource.key(target.namespace, target.name))
-        return held is not None and not registry.decode_stored(held.value)["spec"].get("nodeName")
+    async def _is_unscheduled(self, target: Target) -> bool:
+        """Return whether the pod exists and is not bound to a node."""
+        stored = await self._context.store.get(target.resource.key(target.namespace, target.name))
+        return stored is not None and not registry.decode_stored(stored.value)["spec"].get("nodeName")
 
-    def _upgradable(self, request: web.BaseRequest, target: Target) -> None:
-        """Check method and right: a stream is created, also by GET, which WebSocket clients must use."""
-        self._allow(request, ("GET", "POST"))
+    def _authorize_upgrade(self, request: web.BaseRequest, target: Target) -> None:
+        """Check the method and the permission. The verb is `create` even for GET, which WebSocket clients must use."""
+        self._require_method(request, ("GET", "POST"))
         self._require(target, "create")
 
-    def _allow(self, request: web.BaseRequest, methods: tuple[str, ...]) -> None:
+    def _require_method(self, request: web.BaseRequest, methods: tuple[str, ...]) -> None:
         if request.method not in methods:
             raise ApiError("MethodNotAllowed", "the server does not allow this method on the requested resource")
 
@@ -183,12 +182,12 @@ class Streams:
         self._context.require(target.caller, verb, target.resource, target.namespace, target.name, target.subresource)
 
 
-def _streams(query: Mapping[str, str]) -> dict[str, bool]:
+def _stream_flags(query: Mapping[str, str]) -> dict[str, bool]:
     return {name: parse_flag(query.get(name)) for name in ("stdin", "stdout", "stderr", "tty")}
 
 
 def node_path(path: str) -> str:
-    """What follows /proxy/ in the path of a node.
+    """Return the part after /proxy/ in the path of a node.
 
     >>> node_path("/api/v1/nodes/proxy/proxy/metrics/cadvisor")
     'metrics/cadvisor'
@@ -198,7 +197,7 @@ def node_path(path: str) -> str:
 
 
 def proxied_path(raw: str) -> str:
-    """What follows /proxy/ in a request's path, exactly as it was sent.
+    """Return the part after /proxy/ in a request's path, exactly as it was sent.
 
     >>> proxied_path("/api/v1/namespaces/proxy/pods/proxy:80/proxy/a%20b/proxy")
     'a%20b/proxy'

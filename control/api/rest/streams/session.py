@@ -1,8 +1,8 @@
 """SPDY streams over a byte transport: the asynchronous I/O around the framing in `spdy`.
 
-One task (`run`) reads the transport and hands out what came; `SpdyStream` waits for bytes and for room. What streams hold
-unread is bounded for the whole connection: beyond `BUFFERED` nothing is read, so that the client waits. Pings go out
-regularly: over a connection whose reading is held back, a failed write is the only sign that its client is gone.
+One task (`run`) reads the transport and distributes its data to the streams. When the streams together hold more than
+`BUFFERED` unread bytes, reading pauses, so the client has to wait. Pings are sent regularly, because while reading is
+paused, a failed write is the only sign of a disconnect.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from control.api.rest.streams.spdy import Data, GoAway, Opened, Reset, Spdy, Spd
 BUFFERED = 256 << 10  # bytes that all streams of a connection may hold unread
 MAX_UNSENT_REPLIES = 4096  # beyond this, nothing is read from a client that does not read itself
 PING_S = 5.0  # how soon a disconnect is noticed while reading is paused
-LINGER_S = 5.0  # for the client to take what was sent last and to close
+LINGER_S = 5.0  # for the client to read the last data and close
 
 
 class ByteStream(Protocol):
-    """The connection below."""
+    """The transport below a SPDY session."""
 
     async def read(self) -> bytes:
         """Read some bytes; empty at the end."""
@@ -60,7 +60,7 @@ class SpdyStream:
         return sum(map(len, self._chunks))
 
     async def read(self) -> bytes:
-        """All bytes that have arrived; empty when the client has ended its half, or is gone."""
+        """Return all buffered bytes, or b"" once the client has closed its half or disconnected."""
         while not self._chunks:
             if self._ended or self._session.gone:
                 return b""
@@ -68,7 +68,7 @@ class SpdyStream:
             await self._changed.wait()
         data = b"".join(self._chunks)
         self._chunks.clear()
-        await self._session.taken(self.number, len(data))
+        await self._session.consumed(self.number, len(data))
         return data
 
     async def write(self, data: bytes) -> None:
@@ -81,12 +81,12 @@ class SpdyStream:
                 await self._changed.wait()
                 continue
             async with self._session.sending():
-                if room := spdy.writable(self.number):  # the stream may have ended while others were sending
-                    spdy.send(self.number, view[:room])
-                    view = view[room:]
+                if window := spdy.writable(self.number):  # the stream may have ended while others were sending
+                    spdy.send(self.number, view[:window])
+                    view = view[window:]
 
     async def end(self) -> None:
-        """End our half."""
+        """Close the sending half of the stream."""
         self._session.spdy.send(self.number, b"", fin=True)
         await self._session.flush()
 
@@ -106,13 +106,13 @@ class SpdySession:
         self._transport = transport
         self._streams: dict[int, SpdyStream] = {}
         self._new: asyncio.Queue[SpdyStream | None] = asyncio.Queue()
-        self._room = asyncio.Event()
+        self._can_read = asyncio.Event()
         self._writing = asyncio.Lock()
         self._senders = 0  # tasks that hold `_writing`, or wait for it
         self._pings = 0
 
     async def accept(self) -> SpdyStream | None:
-        """The next stream; None when there will be none."""
+        """Return the next stream that the client opens, or None if no more will come."""
         return await self._new.get()
 
     async def run(self) -> None:
@@ -120,20 +120,20 @@ class SpdySession:
         pinging = asyncio.create_task(self._ping())
         try:
             while not self.gone and (data := await self._transport.read()):
-                self._take(data)
+                self._dispatch(data)
                 # The next sender takes the replies along. Waiting behind all downloads would delay their resets.
                 if not self._senders or self.spdy.unsent_pieces > MAX_UNSENT_REPLIES:
                     await self.flush()
                 while self._unread() > BUFFERED and not self.gone:
-                    self._room.clear()
-                    await self._room.wait()
+                    self._can_read.clear()
+                    await self._can_read.wait()
         except SpdyError:
             await self.flush()  # the GOAWAY
         except ConnectionError:
             pass
         finally:
             pinging.cancel()
-            self._lost()
+            self._disconnected()
 
     async def close(self, reader: asyncio.Task[None]) -> None:
         """End the session and wait briefly until the client has read everything; `reader` is the task of
@@ -142,13 +142,13 @@ class SpdySession:
         self.spdy.go_away()
         await self.flush()
         for stream in list(self._streams.values()):
-            self.drop(stream.number)  # what still comes is thrown away
+            self.drop(stream.number)  # discard further data
         await asyncio.wait({reader}, timeout=LINGER_S)
         reader.cancel()
         await asyncio.gather(reader, return_exceptions=True)
         await self._transport.close()
 
-    # --- what streams ask ---
+    # --- called by streams ---
 
     @asynccontextmanager
     async def sending(self) -> AsyncIterator[None]:
@@ -160,7 +160,7 @@ class SpdySession:
                 while (data := self.spdy.take()) and not self.gone:
                     await self._transport.write(data)
         except ConnectionError:
-            self._lost()
+            self._disconnected()
         finally:
             self._senders -= 1
 
@@ -169,20 +169,20 @@ class SpdySession:
         async with self.sending():
             pass
 
-    async def taken(self, number: int, count: int) -> None:
+    async def consumed(self, number: int, count: int) -> None:
         self.spdy.consumed(number, count)
         if self._unread() <= BUFFERED // 2:
-            self._room.set()
+            self._can_read.set()
         await self.flush()
 
     def drop(self, number: int) -> None:
-        """Forget a stream: what comes for it is thrown away."""
+        """Forget a stream, and discard any further data for it."""
         self._streams.pop(number, None)
-        self._room.set()
+        self._can_read.set()
 
-    # --- inside ---
+    # --- internals ---
 
-    def _take(self, data: bytes) -> None:
+    def _dispatch(self, data: bytes) -> None:
         for event in self.spdy.receive(data):
             match event:
                 case Opened(number, headers, fin):
@@ -199,9 +199,9 @@ class SpdySession:
                         stream.reset.set()
                         stream.feed(b"", fin=True)
                 case Window(number):
-                    for each in self._streams.values() if number == 0 else (self._streams.get(number),):
-                        if each is not None:
-                            each.wake()
+                    for waiter in self._streams.values() if number == 0 else (self._streams.get(number),):
+                        if waiter is not None:
+                            waiter.wake()
                 case GoAway():
                     self._new.put_nowait(None)
 
@@ -215,11 +215,11 @@ class SpdySession:
             self.spdy.ping(self._pings)
             await self.flush()
 
-    def _lost(self) -> None:
+    def _disconnected(self) -> None:
         if self.gone:
             return
         self.gone = True
-        self._room.set()
+        self._can_read.set()
         self._new.put_nowait(None)
         for stream in self._streams.values():
             stream.wake()

@@ -5,8 +5,8 @@ is refused, and inside a WebSocket for port-forward). Source: draft-mbelshe-http
 
 Protocol rules
 --------------
-- Headers are compressed in one zlib stream for each direction, so every header block is read, also those of frames that
-  lead to nothing; one that is larger than `MAX_HEADERS` when unpacked, or is not zlib, ends the connection.
+- Headers are compressed in one zlib stream for each direction, so every header block must be read, even in ignored
+  frames. A block that is not valid zlib, or decompresses to more than `MAX_HEADERS`, ends the connection.
 - A stream is opened by the client with an odd, rising number. Data for a stream that was never opened is answered with
   RST_STREAM; data for one that has ended is ignored, since it was in flight at the time.
 - The client library of Kubernetes (Go's spdystream) has no flow-control windows: it neither sends nor heeds
@@ -29,8 +29,8 @@ SYN_STREAM, SYN_REPLY, RST_STREAM, SETTINGS, PING, GOAWAY, HEADERS, WINDOW_UPDAT
 FIN, UNIDIRECTIONAL = 1, 2
 PROTOCOL_ERROR, INVALID_STREAM, REFUSED_STREAM, CANCEL = 1, 2, 3, 5  # of RST_STREAM
 INITIAL_WINDOW_SETTING: Final = 7
-FIRST_WINDOW: Final = 64 << 10  # bytes, of a peer that keeps windows
-MAX_CONTROL: Final = 16 << 10  # bytes of one control frame: ours have a few headers
+FIRST_WINDOW: Final = 64 << 10  # the initial flow control window, in bytes
+MAX_CONTROL: Final = 16 << 10  # bytes in one control frame; Kubernetes' clients send only a few headers
 MAX_HEADERS: Final = 64 << 10  # bytes of one header block, unpacked
 MAX_STREAMS: Final = 1_024  # open at a time: 512 connections of one port-forward
 DATA_CHUNK: Final = 256 << 10  # bytes of one frame that we send
@@ -81,8 +81,8 @@ Event = Opened | Data | Reset | Window | GoAway
 
 
 @dataclass(slots=True)
-class _Half:
-    """What is still open of a stream, and how much its peer takes."""
+class _StreamState:
+    """A stream's send window, and which of its directions are still open."""
 
     window: int
     reading: bool
@@ -90,24 +90,24 @@ class _Half:
 
 
 class Spdy:
-    """One connection."""
+    """The protocol state of one connection."""
 
     def __init__(self) -> None:
         self._inflate = zlib.decompressobj(zdict=DICTIONARY)
         self._deflate = zlib.compressobj(zdict=DICTIONARY)
         self._in = bytearray()
         self._out: list[bytes | memoryview] = []
-        self._streams: dict[int, _Half] = {}
-        self._last = 0  # the highest stream that the client opened
-        self._data: tuple[int, int, int] | None = None  # of a data frame under way: stream, flags, bytes to come
+        self._streams: dict[int, _StreamState] = {}
+        self._last_stream = 0  # the highest stream that the client opened
+        self._data: tuple[int, int, int] | None = None  # an incomplete data frame: stream, flags, remaining bytes
         self._first_window = FIRST_WINDOW
         self._session_window = FIRST_WINDOW
-        self._windowed = False  # the peer keeps windows
+        self._windowed = False  # whether the peer uses flow control
 
     # --- from the peer ---
 
     def receive(self, data: bytes) -> list[Event]:
-        """Take bytes in. Raises SpdyError."""
+        """Parse received bytes into events. Raises SpdyError."""
         self._in += data
         events: list[Event] = []
         try:
@@ -119,7 +119,7 @@ class Spdy:
         return events
 
     def _step(self, events: list[Event]) -> bool:
-        """Take one frame, or the part of a data frame that is here; False: more bytes are needed."""
+        """Parse one frame, or the available part of a data frame. Return False if more bytes are needed."""
         if self._data is not None:
             return self._more_data(events)
         if len(self._in) < 8:
@@ -143,19 +143,19 @@ class Spdy:
 
     def _more_data(self, events: list[Event]) -> bool:
         assert self._data is not None
-        number, flags, left = self._data
-        if left and not self._in:
+        number, flags, remaining = self._data
+        if remaining and not self._in:
             return False
-        part = bytes(self._in[:left])
-        del self._in[:left]
-        left -= len(part)
-        self._data = (number, flags, left) if left else None
+        part = bytes(self._in[:remaining])
+        del self._in[:remaining]
+        remaining -= len(part)
+        self._data = (number, flags, remaining) if remaining else None
         stream = self._streams.get(number)
         if stream is None or not stream.reading:
-            if stream is None and (number > self._last or number % 2 == 0) and not left:
+            if stream is None and (number > self._last_stream or number % 2 == 0) and not remaining:
                 self._reset(number, INVALID_STREAM)
-            return not left or bool(self._in)
-        fin = not left and bool(flags & FIN)
+            return not remaining or bool(self._in)
+        fin = not remaining and bool(flags & FIN)
         if fin:
             self._end_reading(number)
         if part or fin:
@@ -166,40 +166,40 @@ class Spdy:
         match kind:
             case 1:  # SYN_STREAM
                 self._open(flags, body, events)
-            case 2 | 8:  # SYN_REPLY, HEADERS: nothing that we wait for, but they are part of the compression
-                _at_least(body, 4)
+            case 2 | 8:  # SYN_REPLY, HEADERS: unused, but they advance the compression state
+                _require_length(body, 4)
                 self._headers(body[4:])
             case 3:  # RST_STREAM
-                _at_least(body, 8)
+                _require_length(body, 8)
                 number = _number(body)
                 if self._streams.pop(number, None) is not None:
                     events.append(Reset(number))
             case 4:  # SETTINGS
                 self._settings(body, events)
             case 6:  # PING: the client's have odd numbers; an even one answers ours
-                _at_least(body, 4)
+                _require_length(body, 4)
                 if int.from_bytes(body[:4], "big") % 2:
                     self._out.append(_control_frame(PING, 0, body[:4]))
             case 7:  # GOAWAY
                 events.append(GoAway())
             case 9:  # WINDOW_UPDATE
-                _at_least(body, 8)
-                self._widen(_number(body), int.from_bytes(body[4:8], "big") & 0x7FFFFFFF, events)
+                _require_length(body, 8)
+                self._grow_window(_number(body), int.from_bytes(body[4:8], "big") & 0x7FFFFFFF, events)
             case _:
                 pass  # unknown frames are ignored, as the protocol asks
 
     def _open(self, flags: int, body: bytes, events: list[Event]) -> None:
-        _at_least(body, 10)
+        _require_length(body, 10)
         number = _number(body)
         headers = self._headers(body[10:])
-        if number % 2 == 0 or number <= self._last:
-            raise SpdyError(f"stream {number} cannot be opened after stream {self._last}")
-        self._last = number
+        if number % 2 == 0 or number <= self._last_stream:
+            raise SpdyError(f"stream {number} cannot be opened after stream {self._last_stream}")
+        self._last_stream = number
         if len(self._streams) >= MAX_STREAMS:
             self._reset(number, REFUSED_STREAM)
             return
         fin = bool(flags & FIN)
-        self._streams[number] = _Half(self._first_window, reading=not fin, writing=not flags & UNIDIRECTIONAL)
+        self._streams[number] = _StreamState(self._first_window, reading=not fin, writing=not flags & UNIDIRECTIONAL)
         if not flags & UNIDIRECTIONAL:
             self._out.append(_control_frame(SYN_REPLY, 0, number.to_bytes(4, "big") + self._packed({})))
         events.append(Opened(number, headers, fin))
@@ -211,43 +211,43 @@ class Spdy:
             raise SpdyError(f"cannot decompress the headers: {error}") from None
         if len(data) > MAX_HEADERS or self._inflate.unconsumed_tail:
             raise SpdyError(f"the headers are larger than {MAX_HEADERS} bytes")
-        at = 0
+        offset = 0
 
         def field() -> bytes:
-            nonlocal at
-            length = int.from_bytes(data[at : at + 4], "big")
-            if at + 4 + length > len(data):
+            nonlocal offset
+            length = int.from_bytes(data[offset : offset + 4], "big")
+            if offset + 4 + length > len(data):
                 raise SpdyError("a header is longer than its block")
-            at += 4 + length
-            return data[at - length : at]
+            offset += 4 + length
+            return data[offset - length : offset]
 
         if len(data) < 4:
             raise SpdyError("the header block has no header count")
-        count, at = int.from_bytes(data[:4], "big"), 4
+        count, offset = int.from_bytes(data[:4], "big"), 4
         if count > len(data) // 8:
             raise SpdyError(f"{count} headers do not fit into {len(data)} bytes")
         return {field().decode("latin-1").lower(): field().decode("latin-1") for _ in range(count)}
 
     def _settings(self, body: bytes, events: list[Event]) -> None:
-        _at_least(body, 4)
+        _require_length(body, 4)
         count = int.from_bytes(body[:4], "big")
         if len(body) != 4 + 8 * count:
             raise SpdyError(f"{count} settings do not fit into {len(body)} bytes")
-        for at in range(4, len(body), 8):
-            if int.from_bytes(body[at + 1 : at + 4], "big") == INITIAL_WINDOW_SETTING:
-                size = int.from_bytes(body[at + 4 : at + 8], "big") & 0x7FFFFFFF
+        for offset in range(4, len(body), 8):
+            if int.from_bytes(body[offset + 1 : offset + 4], "big") == INITIAL_WINDOW_SETTING:
+                size = int.from_bytes(body[offset + 4 : offset + 8], "big") & 0x7FFFFFFF
                 self._windowed = True
                 for number, stream in self._streams.items():
                     stream.window += size - self._first_window
                     events.append(Window(number))
                 self._first_window = size
 
-    def _widen(self, number: int, by: int, events: list[Event]) -> None:
+    def _grow_window(self, number: int, delta: int, events: list[Event]) -> None:
         self._windowed = True
         if number == 0:
-            self._session_window += by
+            self._session_window += delta
         elif number in self._streams:
-            self._streams[number].window += by
+            self._streams[number].window += delta
         else:
             return
         events.append(Window(number))
@@ -260,13 +260,13 @@ class Spdy:
         return len(self._out)
 
     def take(self) -> bytes:
-        """What is to be sent now."""
+        """Remove and return the bytes to send."""
         out = b"".join(self._out)
         self._out.clear()
         return out
 
     def writable(self, number: int) -> int:
-        """How many bytes a stream may send now; 0 for one that is over, or whose peer takes no more."""
+        """Return how many bytes a stream may send now: 0 if it has ended or its window is full."""
         stream = self._streams.get(number)
         if stream is None or not stream.writing:
             return 0
@@ -310,7 +310,7 @@ class Spdy:
         self._out.append(_control_frame(PING, 0, number.to_bytes(4, "big")))
 
     def go_away(self, status: int = 0) -> None:
-        self._out.append(_control_frame(GOAWAY, 0, self._last.to_bytes(4, "big") + status.to_bytes(4, "big")))
+        self._out.append(_control_frame(GOAWAY, 0, self._last_stream.to_bytes(4, "big") + status.to_bytes(4, "big")))
 
     def _reset(self, number: int, status: int) -> None:
         self._out.append(_control_frame(RST_STREAM, 0, number.to_bytes(4, "big") + status.to_bytes(4, "big")))
@@ -326,7 +326,7 @@ class Spdy:
 
 
 def header_block(headers: Iterable[tuple[str, str]]) -> bytes:
-    """Names and values as SPDY/3 writes them, before compression."""
+    """Encode names and values as SPDY/3 writes them, before compression."""
     pairs = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
     parts = [len(pairs).to_bytes(4, "big")]
     for pair in pairs:
@@ -339,7 +339,7 @@ def _control_frame(kind: int, flags: int, body: bytes) -> bytes:
     return head + bytes((flags,)) + len(body).to_bytes(3, "big") + body
 
 
-def _at_least(body: bytes, count: int) -> None:
+def _require_length(body: bytes, count: int) -> None:
     if len(body) < count:
         raise SpdyError(f"the control frame has {len(body)} bytes, expected {count}")
 

@@ -1,6 +1,4 @@
-"""A request that another server upgrades, to a WebSocket or SPDY: the client's connection and that server's are joined,
-and bytes are copied both ways.
-"""
+"""Proxies a connection that another server upgrades to a WebSocket or SPDY, by copying bytes in both directions."""
 
 from __future__ import annotations
 
@@ -19,23 +17,23 @@ _CONNECTION: Final = frozenset(("connection", "keep-alive", "transfer-encoding",
 
 
 def upgrade_headers(headers: Mapping[str, str]) -> list[tuple[str, str]]:
-    """The headers that another server needs to upgrade a request; empty if it asks for no upgrade.
+    """Return the headers that another server needs to upgrade a request; empty if it asks for no upgrade.
 
     >>> upgrade_headers({"Connection": "keep-alive, Upgrade", "Upgrade": "websocket"})
     [('Connection', 'Upgrade'), ('Upgrade', 'websocket')]
     """
-    wanted = headers.get("Upgrade", "")
-    if not wanted or "upgrade" not in headers.get("Connection", "").lower():
+    protocol = headers.get("Upgrade", "")
+    if not protocol or "upgrade" not in headers.get("Connection", "").lower():
         return []
-    return [("Connection", "Upgrade"), ("Upgrade", wanted)]
+    return [("Connection", "Upgrade"), ("Upgrade", protocol)]
 
 
-async def join(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
+async def join(request: web.Request, upstream: aiohttp.ClientResponse) -> web.StreamResponse:
     """Confirm the upgrade to the client, and relay in both directions until one side has ended."""
-    headers = {name: value for name, value in answer.headers.items() if name.lower() not in _CONNECTION}
+    headers = {name: value for name, value in upstream.headers.items() if name.lower() not in _CONNECTION}
     response, client = await UpgradedConnection.take_over(request, headers)
-    server = UpgradedConnection.answered(answer)
-    tasks = [asyncio.create_task(_carry(client, server)), asyncio.create_task(_carry(server, client))]
+    server = UpgradedConnection.answered(upstream)
+    tasks = [asyncio.create_task(_copy(client, server)), asyncio.create_task(_copy(server, client))]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
@@ -46,6 +44,6 @@ async def join(request: web.Request, answer: aiohttp.ClientResponse) -> web.Stre
     return response
 
 
-async def _carry(one: ByteStream, other: ByteStream) -> None:
-    while data := await one.read():
-        await other.write(data)
+async def _copy(source: ByteStream, destination: ByteStream) -> None:
+    while data := await source.read():
+        await destination.write(data)
