@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from control.registry import expressions
 from control.registry.fielderrors import ErrorList, at
-from control.registry.kinds.admissionregistration import GROUP, conditions, validate_rule
+from control.registry.kinds.admissionregistration import GROUP, validate_match_conditions, validate_rule
 from control.registry.kinds.core import AGE, NAME
 from control.registry.policies.compiled import PATCHES, compile_policy
 from control.registry.resources import Column, Document, Resource
@@ -36,7 +36,7 @@ def _default_policy(document: Document) -> None:
         _default_match(spec["matchConstraints"])
 
 
-def _match(match: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+def _validate_match(match: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     for field in ("resourceRules", "excludeResourceRules"):
         for index, rule in enumerate(match.get(field) or ()):
             validate_rule(rule, at(f"{path}.{field}", index), errors)
@@ -46,7 +46,7 @@ def _match(match: Mapping[str, Any], path: str, errors: ErrorList) -> None:
 
 
 def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check what both kinds of policy have: what they match, and their expressions."""
+    """Validate the fields that validating and mutating policies share."""
     errors.one_of("spec.failurePolicy", spec.get("failurePolicy"), ("Fail", "Ignore"))
     match = spec.get("matchConstraints")
     if match is None:
@@ -54,7 +54,7 @@ def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
     else:
         if not match.get("resourceRules"):
             errors.required("spec.matchConstraints.resourceRules")
-        _match(match, "spec.matchConstraints", errors)
+        _validate_match(match, "spec.matchConstraints", errors)
     kind = spec.get("paramKind")
     if kind is not None:
         for field in ("apiVersion", "kind"):
@@ -62,7 +62,7 @@ def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
                 errors.required(f"spec.paramKind.{field}")
     if not expressions.within_limit(spec, "spec", errors):
         return
-    conditions(spec.get("matchConditions") or (), "spec.matchConditions", errors)
+    validate_match_conditions(spec.get("matchConditions") or (), "spec.matchConditions", errors)
     compile_policy(spec, errors)
 
 
@@ -70,9 +70,9 @@ def _validate_policy(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
     if not spec.get("validations") and not spec.get("auditAnnotations"):
         errors.required("spec.validations", "validations or auditAnnotations must contain at least one item")
-    for index, one in enumerate(spec.get("validations") or ()):
-        if "reason" in one:
-            errors.one_of(f"{at('spec.validations', index)}.reason", one["reason"], REASONS)
+    for index, validation in enumerate(spec.get("validations") or ()):
+        if "reason" in validation:
+            errors.one_of(f"{at('spec.validations', index)}.reason", validation["reason"], REASONS)
     _validate_common(spec, errors)
 
 
@@ -85,14 +85,14 @@ def _validate_mutating(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
     if not spec.get("mutations"):
         errors.required("spec.mutations", "mutations must contain at least one item")
-    for index, one in enumerate(spec.get("mutations") or ()):
-        errors.one_of(f"{at('spec.mutations', index)}.patchType", one.get("patchType"), tuple(PATCHES))
-        for kind, name in PATCHES.items():
-            if kind != one.get("patchType") and one.get(name) is not None:
+    for index, mutation in enumerate(spec.get("mutations") or ()):
+        errors.one_of(f"{at('spec.mutations', index)}.patchType", mutation.get("patchType"), tuple(PATCHES))
+        for patch_type, name in PATCHES.items():
+            if patch_type != mutation.get("patchType") and mutation.get(name) is not None:
                 errors.invalid(
                     f"{at('spec.mutations', index)}.{name}",
-                    one[name],
-                    f"may be specified only when patchType is {kind}",
+                    mutation[name],
+                    f"may be specified only when patchType is {patch_type}",
                 )
     errors.one_of("spec.reinvocationPolicy", spec["reinvocationPolicy"], ("IfNeeded", "Never"))
     _validate_common(spec, errors)
@@ -106,7 +106,7 @@ def _default_binding(document: Document) -> None:
 
 def _validate_binding(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
-    _validate_bound(spec, errors)
+    _validate_binding_spec(spec, errors)
     actions = spec.get("validationActions") or []
     if not actions:
         errors.required("spec.validationActions", "at least one validation action is required")
@@ -123,12 +123,12 @@ def _validate_binding(document: Document, errors: ErrorList) -> None:
         )
 
 
-def _validate_bound(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check what both kinds of binding have."""
+def _validate_binding_spec(spec: Mapping[str, Any], errors: ErrorList) -> None:
+    """Validate the fields that both kinds of binding share."""
     if not spec.get("policyName"):
         errors.required("spec.policyName")
     if isinstance(spec.get("matchResources"), dict):
-        _match(spec["matchResources"], "spec.matchResources", errors)
+        _validate_match(spec["matchResources"], "spec.matchResources", errors)
     reference = spec.get("paramRef")
     if reference is not None:
         if bool(reference.get("name")) == ("selector" in reference):
@@ -139,7 +139,7 @@ def _validate_bound(spec: Mapping[str, Any], errors: ErrorList) -> None:
 
 
 def _validate_mutating_binding(document: Document, errors: ErrorList) -> None:
-    _validate_bound(document["spec"], errors)
+    _validate_binding_spec(document["spec"], errors)
 
 
 def _param_kind(spec: Mapping[str, Any]) -> str:
@@ -147,16 +147,16 @@ def _param_kind(spec: Mapping[str, Any]) -> str:
     return f"{kind.get('apiVersion')}/{kind.get('kind')}" if kind else UNSET
 
 
-def _policy_row(rules: str, document: Document, now: dt.datetime) -> list[Any]:
-    """A policy's row; `rules` is the field with what it does."""
+def _policy_row(rules_field: str, document: Document, now: dt.datetime) -> list[Any]:
+    """Return a policy's table row. `rules_field` is "validations" or "mutations"."""
     spec = document["spec"]
-    return [document["metadata"]["name"], len(spec.get(rules) or ()), _param_kind(spec), created(document, now)]
+    return [document["metadata"]["name"], len(spec.get(rules_field) or ()), _param_kind(spec), created(document, now)]
 
 
 def _binding_row(document: Document, now: dt.datetime) -> list[Any]:
     spec, reference = document["spec"], document["spec"].get("paramRef") or {}
-    shown = "/".join(filter(None, (reference.get("namespace"), reference.get("name")))) or UNSET
-    return [document["metadata"]["name"], spec.get("policyName"), shown, created(document, now)]
+    param_ref = "/".join(filter(None, (reference.get("namespace"), reference.get("name")))) or UNSET
+    return [document["metadata"]["name"], spec.get("policyName"), param_ref, created(document, now)]
 
 
 POLICIES: Final = Resource(

@@ -43,12 +43,12 @@ def _validate_webhooks(document: Document, errors: ErrorList) -> None:
     names: set[str] = set()
     for index, hook in enumerate(document.get("webhooks") or ()):
         path, name = at("webhooks", index), hook.get("name", "")
-        why = formats.dns_subdomain(name) if name else None
+        problem = formats.dns_subdomain(name) if name else None
         if not name:
             errors.required(f"{path}.name")
-        elif why or name.count(".") < 2:
+        elif problem or name.count(".") < 2:
             errors.invalid(
-                f"{path}.name", name, why or "should be a domain with at least three segments separated by dots"
+                f"{path}.name", name, problem or "should be a domain with at least three segments separated by dots"
             )
         if name in names:
             errors.duplicate(f"{path}.name", name)
@@ -70,9 +70,9 @@ def _validate_webhooks(document: Document, errors: ErrorList) -> None:
         validate_client_config(hook.get("clientConfig"), f"{path}.clientConfig", errors)
         for field in ("namespaceSelector", "objectSelector"):
             validate_selector(hook.get(field) or {}, f"{path}.{field}", errors)
-        for number, rule in enumerate(hook.get("rules") or ()):
-            validate_rule(rule, at(f"{path}.rules", number), errors)
-        conditions(hook.get("matchConditions") or (), f"{path}.matchConditions", errors)
+        for rule_index, rule in enumerate(hook.get("rules") or ()):
+            validate_rule(rule, at(f"{path}.rules", rule_index), errors)
+        validate_match_conditions(hook.get("matchConditions") or (), f"{path}.matchConditions", errors)
 
 
 def validate_rule(rule: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -90,25 +90,24 @@ def validate_rule(rule: Mapping[str, Any], path: str, errors: ErrorList) -> None
     errors.one_of(f"{path}.scope", rule.get("scope", "*"), ("*", "Cluster", "Namespaced"))
 
 
-def conditions(found: Any, path: str, errors: ErrorList) -> None:
-    """Check matchConditions: their names and expressions."""
-    if len(found) > CONDITIONS_MAX:
-        errors.too_many(path, len(found), CONDITIONS_MAX)
+def validate_match_conditions(conditions: Any, path: str, errors: ErrorList) -> None:
+    if len(conditions) > CONDITIONS_MAX:
+        errors.too_many(path, len(conditions), CONDITIONS_MAX)
     names: set[str] = set()
-    for index, one in enumerate(found):
-        where = at(path, index)
-        name, expression = one.get("name", ""), one.get("expression", "")
+    for index, condition in enumerate(conditions):
+        condition_path = at(path, index)
+        name, expression = condition.get("name", ""), condition.get("expression", "")
         if not name:
-            errors.required(f"{where}.name")
+            errors.required(f"{condition_path}.name")
         else:
-            errors.format(f"{where}.name", name, formats.qualified_name(name))
+            errors.format(f"{condition_path}.name", name, formats.qualified_name(name))
         if name in names:
-            errors.duplicate(f"{where}.name", name)
+            errors.duplicate(f"{condition_path}.name", name)
         names.add(name)
         if not expression.strip():
-            errors.required(f"{where}.expression")
-        elif why := condition_problem(expression):
-            errors.invalid(f"{where}.expression", expression, why)
+            errors.required(f"{condition_path}.expression")
+        elif problem := condition_problem(expression):
+            errors.invalid(f"{condition_path}.expression", expression, problem)
 
 
 def _webhook_row(document: Document, now: dt.datetime) -> list[Any]:

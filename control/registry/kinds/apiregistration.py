@@ -1,6 +1,6 @@
-"""The group apiregistration.k8s.io/v1: APIService, which says who serves a group at a version.
+"""The group apiregistration.k8s.io/v1: APIService, which registers the server of an API group and version.
 
-Without `spec.service` it is this API itself ("Local"); with one, requests for the group and version are handed to that Service
+Without `spec.service`, this API server serves it ("Local"). Otherwise requests are proxied to that Service
 (`control.api.rest.aggregation`).
 """
 
@@ -16,12 +16,12 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Document, Resource
 from control.registry.tables import created
 
-PRIORITY_MAX: Final = 20_000  # of groups
+GROUP_PRIORITY_MAX: Final = 20_000
 VERSION_PRIORITY_MAX: Final = 1_000
 
 
-def _name(value: str) -> str | None:
-    """The core group's is "v1.", which is not a DNS name."""
+def _name_problem(value: str) -> str | None:
+    """Validate an APIService's name. It need not be a DNS name, because the core group's is "v1."."""
     return "may not contain '/' or '%'" if "/" in value or "%" in value else None
 
 
@@ -41,10 +41,10 @@ def _validate(document: Document, errors: ErrorList) -> None:
     elif version != "v1":
         errors.required("spec.group", "only v1 may have an empty group and it better be legacy kube")
     errors.format("spec.version", version, formats.dns_1035_label(version))
-    for field, most in (("groupPriorityMinimum", PRIORITY_MAX), ("versionPriority", VERSION_PRIORITY_MAX)):
+    for field, maximum in (("groupPriorityMinimum", GROUP_PRIORITY_MAX), ("versionPriority", VERSION_PRIORITY_MAX)):
         value = spec.get(field, 0)
-        if not 0 < value <= most:
-            errors.invalid(f"spec.{field}", value, f"must be positive and less than {most}")
+        if not 0 < value <= maximum:
+            errors.invalid(f"spec.{field}", value, f"must be positive and less than {maximum}")
     if service is None:
         if spec.get("caBundle"):
             errors.invalid("spec.caBundle", "…", "local APIServices may not have a caBundle")
@@ -60,18 +60,18 @@ def _validate(document: Document, errors: ErrorList) -> None:
 
 
 def availability(document: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The condition Available; empty when there is none yet."""
+    """Return the Available condition, or an empty mapping if there is none yet."""
     conditions = (document.get("status") or {}).get("conditions") or ()
-    return next((one for one in conditions if one.get("type") == "Available"), {})
+    return next((condition for condition in conditions if condition.get("type") == "Available"), {})
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:
     service, condition = document["spec"].get("service"), availability(document)
-    shown = str(condition.get("status", "Unknown"))
-    if shown != "True" and condition.get("reason"):
-        shown += f" ({condition['reason']})"
-    where = f"{service['namespace']}/{service['name']}" if service else "Local"
-    return [document["metadata"]["name"], where, shown, created(document, now)]
+    available = str(condition.get("status", "Unknown"))
+    if available != "True" and condition.get("reason"):
+        available += f" ({condition['reason']})"
+    backend = f"{service['namespace']}/{service['name']}" if service else "Local"
+    return [document["metadata"]["name"], backend, available, created(document, now)]
 
 
 API_SERVICES: Final = Resource(
@@ -83,7 +83,7 @@ API_SERVICES: Final = Resource(
     categories=("api-extensions",),
     namespaced=False,
     subresources=("status",),
-    name_format=_name,
+    name_format=_name_problem,
     default=_default,
     validate=_validate,
     columns=(

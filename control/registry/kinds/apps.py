@@ -16,9 +16,9 @@ from control.registry.resources import Column, Document, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
 
-SURGE = UNAVAILABLE = "25%"  # of the replicas, by default
-HISTORY = 10  # old ReplicaSets kept by default
-DEADLINE = 600  # seconds without progress after which a rollout counts as failed, by default
+DEFAULT_MAX_SURGE = DEFAULT_MAX_UNAVAILABLE = "25%"
+DEFAULT_HISTORY_LIMIT = 10  # old revisions to keep
+DEFAULT_PROGRESS_DEADLINE_S = 600  # a rollout without progress for this long counts as failed
 
 TEMPLATE_COLUMNS = (
     Column("Containers", priority=1, description="Names of the containers"),
@@ -28,7 +28,7 @@ TEMPLATE_COLUMNS = (
 
 
 def template_cells(spec: Mapping[str, Any]) -> list[Any]:
-    """Cells of what all kinds with a pod template show in wide output."""
+    """Return the cells of `TEMPLATE_COLUMNS` for a workload."""
     containers = spec.get("template", {}).get("spec", {}).get("containers", ())
     selector = spec.get("selector")
     return [
@@ -39,15 +39,15 @@ def template_cells(spec: Mapping[str, Any]) -> list[Any]:
 
 
 def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) -> None:
-    """Check what all kinds share that keep copies of a pod: selector, template, and that they fit each other.
+    """Validate a workload's selector and pod template, and check that the selector matches the template.
 
-    What `volumeClaimTemplates` name counts as volumes of the template: their pods will have them.
+    Each of the `volumeClaimTemplates` counts as a volume of the template, because the pods will have it.
     """
     selector, template = spec.get("selector"), spec["template"]
-    before = len(errors.causes)
+    error_count = len(errors.causes)
     if selector is not None:
         validate_selector(selector, "spec.selector", errors)
-    valid = len(errors.causes) == before
+    valid = len(errors.causes) == error_count
     if selector is None:
         if kind != "daemonset":
             errors.required("spec.selector")
@@ -61,13 +61,19 @@ def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) ->
         errors.invalid("spec.selector", selector, "invalid label selector")
         return
     pod = template["spec"]
-    named = {volume.get("name") for volume in pod.get("volumes", ())}
+    volume_names = {volume.get("name") for volume in pod.get("volumes", ())}
     claims = [claim.get("metadata", {}).get("name") for claim in spec.get("volumeClaimTemplates", ())]
-    added = [
-        {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims if name and name not in named
+    claim_volumes = [
+        {"name": name, "persistentVolumeClaim": {"claimName": name}}
+        for name in claims
+        if name and name not in volume_names
     ]
-    filled = {**template, "spec": {**pod, "volumes": [*pod.get("volumes", ()), *added]}} if added else template
-    validate_template(filled, "spec.template", errors)
+    full_template = (
+        {**template, "spec": {**pod, "volumes": [*pod.get("volumes", ()), *claim_volumes]}}
+        if claim_volumes
+        else template
+    )
+    validate_template(full_template, "spec.template", errors)
     if pod.get("restartPolicy") != "Always":
         errors.unsupported("spec.template.spec.restartPolicy", pod.get("restartPolicy"), ("Always",))
     if "activeDeadlineSeconds" in pod:
@@ -94,7 +100,7 @@ def _validate_replica_set(document: Document, errors: ErrorList) -> None:
     validate_pod_owner(spec, "replicaset", errors)
 
 
-COPIES_COLUMNS = (
+REPLICA_COLUMNS = (
     NAME,
     Column("Desired", "integer", "Desired number of pods"),
     Column("Current", "integer", "Current number of pods"),
@@ -104,8 +110,8 @@ COPIES_COLUMNS = (
 )
 
 
-def copies_row(document: Document, selector: Any, now: dt.datetime) -> list[Any]:
-    """The cells of `COPIES_COLUMNS`: for kinds that keep replicas of a pod, found by a label selector."""
+def replica_row(document: Document, selector: Any, now: dt.datetime) -> list[Any]:
+    """Return the cells of `REPLICA_COLUMNS` for a ReplicaSet or ReplicationController."""
     spec, status = document["spec"], document.get("status", {})
     return [
         document["metadata"]["name"],
@@ -118,7 +124,7 @@ def copies_row(document: Document, selector: Any, now: dt.datetime) -> list[Any]
 
 
 def _replica_set_row(document: Document, now: dt.datetime) -> list[Any]:
-    return copies_row(document, document["spec"].get("selector"), now)
+    return replica_row(document, document["spec"].get("selector"), now)
 
 
 REPLICA_SETS = Resource(
@@ -135,7 +141,7 @@ REPLICA_SETS = Resource(
     warn=of_template("spec", "template"),
     validate_update=immutable_selector,
     initial_status=lambda _: {"replicas": 0},
-    columns=COPIES_COLUMNS,
+    columns=REPLICA_COLUMNS,
     row=_replica_set_row,
     selectable={"status.replicas": "0"},
     has_generation=True,
@@ -150,10 +156,10 @@ def _default_deployment(document: Document) -> None:
         strategy["type"] = "RollingUpdate"
     if strategy["type"] == "RollingUpdate":
         rolling = strategy.setdefault("rollingUpdate", {})
-        rolling.setdefault("maxUnavailable", UNAVAILABLE)
-        rolling.setdefault("maxSurge", SURGE)
-    spec.setdefault("revisionHistoryLimit", HISTORY)
-    spec.setdefault("progressDeadlineSeconds", DEADLINE)
+        rolling.setdefault("maxUnavailable", DEFAULT_MAX_UNAVAILABLE)
+        rolling.setdefault("maxSurge", DEFAULT_MAX_SURGE)
+    spec.setdefault("revisionHistoryLimit", DEFAULT_HISTORY_LIMIT)
+    spec.setdefault("progressDeadlineSeconds", DEFAULT_PROGRESS_DEADLINE_S)
     default_template(spec.setdefault("template", {}))
 
 
@@ -180,7 +186,7 @@ def _validate_strategy(strategy: Mapping[str, Any], errors: ErrorList) -> None:
                     "spec.strategy.rollingUpdate", "may not be specified when strategy `type` is 'Recreate'"
                 )
         case "RollingUpdate":
-            assert rolling is not None  # a default
+            assert rolling is not None  # set by defaulting
             unavailable, surge = rolling["maxUnavailable"], rolling["maxSurge"]
             validate_count("spec.strategy.rollingUpdate.maxUnavailable", unavailable, errors)
             validate_count("spec.strategy.rollingUpdate.maxSurge", surge, errors)

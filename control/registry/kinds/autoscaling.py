@@ -1,8 +1,8 @@
 """The group autoscaling: HorizontalPodAutoscaler, v2 (stored) and v1.
 
-v1 knows one target, the average use of cpu. What else a v2 object says travels through v1 in annotations
-(autoscaling.alpha.kubernetes.io/…, JSON in the old alpha representation), so that a v1 client that writes back what it
-read loses nothing. Source: Kubernetes' autoscaling defaulting, validation and conversion.
+v1 supports only a CPU utilization target. A v2 object's other fields appear in v1 as JSON annotations in the old alpha
+format (autoscaling.alpha.kubernetes.io/…), so that a v1 client can read and update the object without losing them.
+Source: Kubernetes' autoscaling defaulting, validation and conversion.
 """
 
 from __future__ import annotations
@@ -31,8 +31,9 @@ METRICS: Final[Mapping[str, str]] = {
     "Pods": "pods",
     "Resource": "resource",
 }
-_SOURCES: Final = ("object", "external", "pods", "resource", "containerResource")  # the first one there is looked at
-_UP: Final[Document] = {
+# only the first source present is validated
+_SOURCES: Final = ("object", "external", "pods", "resource", "containerResource")
+_DEFAULT_SCALE_UP: Final[Document] = {
     "stabilizationWindowSeconds": 0,
     "selectPolicy": "Max",
     "policies": [
@@ -40,13 +41,13 @@ _UP: Final[Document] = {
         {"type": "Percent", "value": 100, "periodSeconds": 15},
     ],
 }
-_DOWN: Final[Document] = {
+_DEFAULT_SCALE_DOWN: Final[Document] = {
     "selectPolicy": "Max",
     "policies": [{"type": "Percent", "value": 100, "periodSeconds": 15}],
 }
 
 
-def _cpu(percent: int) -> Document:
+def _cpu_metric(percent: int) -> Document:
     target = {"type": "Utilization", "averageUtilization": percent}
     return {"type": "Resource", "resource": {"name": "cpu", "target": target}}
 
@@ -56,10 +57,10 @@ def _default(document: Document) -> None:
     spec.setdefault("minReplicas", 1)
     spec.setdefault("scaleTargetRef", {})
     if not spec.get("metrics"):
-        spec["metrics"] = [_cpu(CPU_TARGET)]
+        spec["metrics"] = [_cpu_metric(CPU_TARGET)]
     behavior = spec.get("behavior")
     if behavior is not None:
-        for name, defaults in (("scaleUp", _UP), ("scaleDown", _DOWN)):
+        for name, defaults in (("scaleUp", _DEFAULT_SCALE_UP), ("scaleDown", _DEFAULT_SCALE_DOWN)):
             rules = behavior.setdefault(name, {})
             for key, value in defaults.items():
                 if key == "policies":
@@ -73,18 +74,18 @@ def _default(document: Document) -> None:
 
 def _validate(document: Document, errors: ErrorList) -> None:
     spec = document["spec"]
-    low, high = spec["minReplicas"], spec.get("maxReplicas", 0)
+    min_replicas, max_replicas = spec["minReplicas"], spec.get("maxReplicas", 0)
     metrics = spec["metrics"]
-    outside = any(metric.get("type") in ("External", "Object") for metric in metrics)
-    if low < 1 and not (low == 0 and outside):
-        errors.invalid("spec.minReplicas", low, "must be greater than or equal to 1")
-    if low == 0 and not outside:
+    can_scale_to_zero = any(metric.get("type") in ("External", "Object") for metric in metrics)
+    if min_replicas < 1 and not (min_replicas == 0 and can_scale_to_zero):
+        errors.invalid("spec.minReplicas", min_replicas, "must be greater than or equal to 1")
+    if min_replicas == 0 and not can_scale_to_zero:
         why = "must specify at least one Object or External metric to support scaling to zero replicas"
         errors.forbidden("spec.metrics", why)
-    if high < 1:
-        errors.invalid("spec.maxReplicas", high, "must be greater than 0")
-    elif high < low:
-        errors.invalid("spec.maxReplicas", high, "must be greater than or equal to `minReplicas`")
+    if max_replicas < 1:
+        errors.invalid("spec.maxReplicas", max_replicas, "must be greater than 0")
+    elif max_replicas < min_replicas:
+        errors.invalid("spec.maxReplicas", max_replicas, "must be greater than or equal to `minReplicas`")
     target = spec["scaleTargetRef"]
     _validate_reference(target, "spec.scaleTargetRef", errors, core=target.get("kind") == "ReplicationController")
     for index, metric in enumerate(metrics):
@@ -96,7 +97,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorList, *, core: bool = True) -> None:
-    """Check what names an object; `core`: whether it may be of the core group."""
+    """Validate a CrossVersionObjectReference. `core` allows the core API group."""
     for name in ("kind", "name"):
         text = reference.get(name, "")
         if not text:
@@ -140,7 +141,7 @@ def _validate_source(source: Mapping[str, Any], name: str, path: str, errors: Er
         metric = source.get("metric", {}).get("name", "")
         if not metric:
             errors.required(f"{path}.metric.name", "must specify a metric name")
-        else:  # adapters are asked for it by a URL
+        else:  # the name becomes part of a metrics adapter's URL
             errors.format(f"{path}.metric.name", metric, formats.path_segment(metric))
         if name == "object":
             _validate_reference(source.get("describedObject", {}), f"{path}.describedObject", errors)
@@ -148,11 +149,11 @@ def _validate_source(source: Mapping[str, Any], name: str, path: str, errors: Er
 
 
 def _validate_target(target: Mapping[str, Any], source: str, path: str, errors: ErrorList) -> None:
-    held = target.get("type", "")
-    if not held:
+    target_type = target.get("type", "")
+    if not target_type:
         errors.required(f"{path}.type", "must specify a metric target type")
-    elif held not in ("Utilization", "Value", "AverageValue"):
-        errors.invalid(f"{path}.type", held, "must be either Utilization, Value, or AverageValue")
+    elif target_type not in ("Utilization", "Value", "AverageValue"):
+        errors.invalid(f"{path}.type", target_type, "must be either Utilization, Value, or AverageValue")
     for name in ("value", "averageValue"):
         if name in target and quantity.parse(target[name]) <= 0:
             errors.invalid(f"{path}.{name}", target[name], "must be positive")
@@ -165,18 +166,18 @@ def _validate_target(target: Mapping[str, Any], source: str, path: str, errors: 
             if "averageValue" not in target:
                 errors.required(f"{path}.averageValue", "must specify a positive target averageValue")
         case "resource" | "containerResource":
-            both = {"averageUtilization", "averageValue"} & set(present)
-            if not both:
+            chosen = {"averageUtilization", "averageValue"} & set(present)
+            if not chosen:
                 errors.required(
                     f"{path}.averageUtilization", "must set either a target raw value or a target utilization"
                 )
-            elif len(both) > 1:
+            elif len(chosen) > 1:
                 errors.forbidden(f"{path}.averageValue", "may not set both a target raw value and a target utilization")
         case _:
-            both = {"value", "averageValue"} & set(present)
-            if not both:
+            chosen = {"value", "averageValue"} & set(present)
+            if not chosen:
                 errors.required(f"{path}.averageValue", "must set either a target value for metric or a per-pod target")
-            elif len(both) > 1 and source == "external":
+            elif len(chosen) > 1 and source == "external":
                 errors.forbidden(f"{path}.value", "may not set both a target value for metric and a per-pod target")
 
 
@@ -194,15 +195,15 @@ def _validate_rules(rules: Mapping[str, Any], path: str, errors: ErrorList) -> N
     if not rules["policies"]:
         errors.required(f"{path}.policies", "must specify at least one Policy")
     for index, policy in enumerate(rules["policies"]):
-        where = at(f"{path}.policies", index)
-        errors.one_of(f"{where}.type", policy.get("type", ""), ("Percent", "Pods"))
+        policy_path = at(f"{path}.policies", index)
+        errors.one_of(f"{policy_path}.type", policy.get("type", ""), ("Percent", "Pods"))
         if policy.get("value", 0) <= 0:
-            errors.invalid(f"{where}.value", policy.get("value", 0), "must be greater than zero")
+            errors.invalid(f"{policy_path}.value", policy.get("value", 0), "must be greater than zero")
         seconds = policy.get("periodSeconds", 0)
         if seconds <= 0:
-            errors.invalid(f"{where}.periodSeconds", seconds, "must be greater than zero")
+            errors.invalid(f"{policy_path}.periodSeconds", seconds, "must be greater than zero")
         elif seconds > PERIOD_MAX:
-            errors.invalid(f"{where}.periodSeconds", seconds, f"must be less than or equal to {PERIOD_MAX}")
+            errors.invalid(f"{policy_path}.periodSeconds", seconds, f"must be less than or equal to {PERIOD_MAX}")
 
 
 def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
@@ -211,18 +212,18 @@ def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
         errors.at_least(f"status.{name}", status.get(name), 0)
 
 
-def _target_text(spec: Mapping[str, Any], now: Mapping[str, Any]) -> str:
-    """One metric as TARGETS shows it: the current value and the target."""
+def _target_text(spec: Mapping[str, Any], status: Mapping[str, Any]) -> str:
+    """Format a metric's current value and target for the TARGETS column."""
     kind = spec.get("type", "")
-    source, current = spec.get(METRICS.get(kind, ""), {}), now.get(METRICS.get(kind, ""), {}).get("current", {})
+    source, current = spec.get(METRICS.get(kind, ""), {}), status.get(METRICS.get(kind, ""), {}).get("current", {})
     target, unknown = source.get("target", {}), "<unknown>"
     if kind in ("Resource", "ContainerResource"):
         label = source.get("name", "")
         if "averageValue" in target:
             return f"{label}: {current.get('averageValue', unknown)}/{target['averageValue']}"
         percent = current.get("averageUtilization")
-        shown = unknown if percent is None else f"{percent}%"
-        return f"{label}: {shown}/{target.get('averageUtilization', '<auto>')}{'%' if 'averageUtilization' in target else ''}"
+        usage = unknown if percent is None else f"{percent}%"
+        return f"{label}: {usage}/{target.get('averageUtilization', '<auto>')}{'%' if 'averageUtilization' in target else ''}"
     if kind == "Pods" or ("averageValue" in target and kind in ("External", "Object")):
         suffix = "" if kind == "Pods" else " (avg)"
         return f"{current.get('averageValue', unknown)}/{target.get('averageValue', '')}{suffix}"
@@ -292,69 +293,69 @@ def _pick(source: Mapping[str, Any], names: Mapping[str, str]) -> Document:
     return {new: source[old] for old, new in names.items() if old in source}
 
 
-def _old_metric(metric: Mapping[str, Any]) -> Document:
-    """A metric (or, with `current`, its state) in the representation of v1's annotations."""
+def _metric_to_v1(metric: Mapping[str, Any]) -> Document:
+    """Convert a v2 metric spec or metric status to the format of v1's annotations."""
     kind = metric["type"]
     if kind not in METRICS:
-        return dict(metric)  # the state of a metric that was not measured
+        return dict(metric)  # the status of a metric that could not be measured
     name = METRICS[kind]
     source = metric.get(name, {})
-    state = "current" in source
-    values, identity, prefix = source.get("current" if state else "target", {}), source.get("metric", {}), ""
-    prefix = "current" if state else "target"
-    plain = {
+    is_status = "current" in source
+    values, identity, prefix = source.get("current" if is_status else "target", {}), source.get("metric", {}), ""
+    prefix = "current" if is_status else "target"
+    v1_names = {
         "averageUtilization": f"{prefix}AverageUtilization",
         "averageValue": f"{prefix}AverageValue",
         "value": f"{prefix}Value",
     }
-    made: Document
+    converted: Document
     match kind:
         case "Resource" | "ContainerResource":
-            made = {**_pick(source, {"name": "name", "container": "container"}), **_pick(values, plain)}
+            converted = {**_pick(source, {"name": "name", "container": "container"}), **_pick(values, v1_names)}
         case "Pods":
-            made = {
+            converted = {
                 "metricName": identity.get("name", ""),
                 **_pick(identity, {"selector": "selector"}),
-                **_pick(values, plain),
+                **_pick(values, v1_names),
             }
         case "Object":
-            made = {
+            converted = {
                 "target": source.get("describedObject", {}),
                 "metricName": identity.get("name", ""),
                 **_pick(identity, {"selector": "selector"}),
                 **_pick(values, {"value": f"{prefix}Value", "averageValue": "averageValue"}),
             }
         case _:
-            made = {
+            converted = {
                 "metricName": identity.get("name", ""),
                 **_pick(identity, {"selector": "metricSelector"}),
-                **_pick(values, plain),
+                **_pick(values, v1_names),
             }
-    return {"type": kind, name: made}
+    return {"type": kind, name: converted}
 
 
-def _new_metric(metric: Mapping[str, Any], *, state: bool) -> Document:
-    """The inverse of `_old_metric`."""
+def _metric_from_v1(metric: Mapping[str, Any], *, is_status: bool) -> Document:
+    """The inverse of `_metric_to_v1`."""
     kind = metric["type"]
     name = METRICS[kind]
-    old, prefix = metric.get(name, {}), "current" if state else "target"
+    old, prefix = metric.get(name, {}), "current" if is_status else "target"
     values: Document = {}
     for key in ("averageUtilization", "averageValue", "value"):
         for spelling in (f"{prefix}{key[0].upper()}{key[1:]}", key):
             if spelling in old:
                 values[key] = old[spelling]
-    if not state:
+    if not is_status:
         utilization, average = "averageUtilization" in values, "averageValue" in values
         values["type"] = "Utilization" if utilization else "AverageValue" if average else "Value"
-    made: Document = {"current" if state else "target": values}
+    converted: Document = {"current" if is_status else "target": values}
     if kind in ("Resource", "ContainerResource"):
-        made |= _pick(old, {"name": "name", "container": "container"})
+        converted |= _pick(old, {"name": "name", "container": "container"})
     else:
         selector = _pick(old, {"selector": "selector", "metricSelector": "selector"})
-        made["metric"] = {"name": old.get("metricName", ""), **selector}
+        converted["metric"] = {"name": old.get("metricName", ""), **selector}
         if kind == "Object":
-            made["describedObject"] = old.get("target", {})
-    return {"type": kind, name: made}
+            converted["describedObject"] = old.get("target", {})
+    return {"type": kind, name: converted}
 
 
 def _is_cpu(metric: Mapping[str, Any], key: str) -> bool:
@@ -364,8 +365,8 @@ def _is_cpu(metric: Mapping[str, Any], key: str) -> bool:
     )
 
 
-def _split(metrics: Any, key: str) -> tuple[int | None, list[Document]]:
-    """The use of cpu, which v1 has a field for, and the rest."""
+def _split_cpu(metrics: Any, key: str) -> tuple[int | None, list[Document]]:
+    """Return the CPU utilization, for which v1 has a field, and the other metrics."""
     percent: int | None = None
     rest = []
     for metric in metrics or ():
@@ -377,24 +378,27 @@ def _split(metrics: Any, key: str) -> tuple[int | None, list[Document]]:
 
 
 def to_v1(document: Document) -> Document:
-    """A v2 object as v1."""
+    """Convert a v2 object to v1, in place."""
     spec, status = document["spec"], document.get("status", {})
     annotations = dict(document["metadata"].get("annotations", {}))
-    percent, rest = _split(spec.pop("metrics", ()), "target")
+    percent, rest = _split_cpu(spec.pop("metrics", ()), "target")
     if percent is not None:
         spec["targetCPUUtilizationPercentage"] = percent
     if rest:
-        annotations[f"{ALPHA}metrics"] = _json([_old_metric(metric) for metric in rest])
+        annotations[f"{ALPHA}metrics"] = _json([_metric_to_v1(metric) for metric in rest])
     behavior = spec.pop("behavior", None)
     if behavior is not None:
         annotations[f"{ALPHA}behavior"] = _json(
-            {{"scaleUp": "ScaleUp", "scaleDown": "ScaleDown"}[k]: _renamed(v, _capital) for k, v in behavior.items()}
+            {
+                {"scaleUp": "ScaleUp", "scaleDown": "ScaleDown"}[k]: _rename_keys(v, _upper_first)
+                for k, v in behavior.items()
+            }
         )
-    used, others = _split(status.pop("currentMetrics", None), "current")
-    if used is not None:
-        status["currentCPUUtilizationPercentage"] = used
+    current_percent, others = _split_cpu(status.pop("currentMetrics", None), "current")
+    if current_percent is not None:
+        status["currentCPUUtilizationPercentage"] = current_percent
     if others:
-        annotations[f"{ALPHA}current-metrics"] = _json([_old_metric(metric) for metric in others])
+        annotations[f"{ALPHA}current-metrics"] = _json([_metric_to_v1(metric) for metric in others])
     conditions = status.pop("conditions", None)
     if conditions:
         annotations[f"{ALPHA}conditions"] = _json(conditions)
@@ -405,31 +409,33 @@ def to_v1(document: Document) -> Document:
 
 
 def from_v1(document: Document) -> Document:
-    """A v1 object as v2. What an annotation holds that cannot be read is dropped, as by Kubernetes."""
+    """Convert a v1 object to v2, in place. As in Kubernetes, an unparsable annotation is dropped."""
     spec, status = document.setdefault("spec", {}), document.get("status", {})
     annotations = dict(document["metadata"].get("annotations", {}))
-    found = {name.removeprefix(ALPHA): _parsed(annotations.pop(name, "")) for name in _ANNOTATIONS}
-    metrics = _converted(found["metrics"], lambda metric: _new_metric(metric, state=False))
+    decoded = {name.removeprefix(ALPHA): _parsed(annotations.pop(name, "")) for name in _ANNOTATIONS}
+    metrics = _converted(decoded["metrics"], lambda metric: _metric_from_v1(metric, is_status=False))
     percent = spec.pop("targetCPUUtilizationPercentage", None)
     if percent is not None:
-        metrics.insert(0, _cpu(percent))
+        metrics.insert(0, _cpu_metric(percent))
     if metrics:
         spec["metrics"] = metrics
-    behavior = found["behavior"]
+    behavior = decoded["behavior"]
     if isinstance(behavior, dict):
         spec["behavior"] = {
-            key[0].lower() + key[1:]: _renamed(value, _small)
+            key[0].lower() + key[1:]: _rename_keys(value, _lower_first)
             for key, value in behavior.items()
             if key in ("ScaleUp", "ScaleDown") and value
         }
-    current = _converted(found["current-metrics"], lambda metric: _new_metric(metric, state=True))
-    used = status.pop("currentCPUUtilizationPercentage", None)
-    if used is not None:
-        current.insert(0, {"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": used}}})
+    current = _converted(decoded["current-metrics"], lambda metric: _metric_from_v1(metric, is_status=True))
+    current_percent = status.pop("currentCPUUtilizationPercentage", None)
+    if current_percent is not None:
+        current.insert(
+            0, {"type": "Resource", "resource": {"name": "cpu", "current": {"averageUtilization": current_percent}}}
+        )
     if current:
         status["currentMetrics"] = current
-    if isinstance(found["conditions"], list):
-        status["conditions"] = found["conditions"]
+    if isinstance(decoded["conditions"], list):
+        status["conditions"] = decoded["conditions"]
     _annotate(document, annotations)
     return document
 
@@ -462,19 +468,19 @@ def _converted(metrics: Any, convert: Callable[[Document], Document]) -> list[Do
     ]
 
 
-def _capital(name: str) -> str:
+def _upper_first(name: str) -> str:
     return name[0].upper() + name[1:]
 
 
-def _small(name: str) -> str:
+def _lower_first(name: str) -> str:
     return name[0].lower() + name[1:]
 
 
-def _renamed(value: Any, rename: Callable[[str], str]) -> Any:
-    """The behaviour's annotation spells its fields as Go does."""
+def _rename_keys(value: Any, rename: Callable[[str], str]) -> Any:
+    """Rename all keys recursively. The behavior annotation uses Go's capitalized field names."""
     if isinstance(value, dict):
-        return {rename(key): _renamed(inner, rename) for key, inner in value.items()}
-    return [_renamed(inner, rename) for inner in value] if isinstance(value, list) else value
+        return {rename(key): _rename_keys(child, rename) for key, child in value.items()}
+    return [_rename_keys(child, rename) for child in value] if isinstance(value, list) else value
 
 
 def _default_v1(document: Document) -> None:
@@ -487,10 +493,10 @@ def _default_v1(document: Document) -> None:
 
 
 def _prepare_v1(document: Document) -> None:
-    """Drop the annotations that say what a status would."""
+    """Drop the annotations that hold status fields, because a client cannot set the status on create."""
     annotations = document["metadata"].get("annotations", {})
-    kept = {name: text for name, text in annotations.items() if name not in _STATUS_ANNOTATIONS}
-    _annotate(document, kept)
+    remaining = {name: text for name, text in annotations.items() if name not in _STATUS_ANNOTATIONS}
+    _annotate(document, remaining)
 
 
 HORIZONTAL_POD_AUTOSCALERS_V1 = version_of(

@@ -1,8 +1,8 @@
 """The group certificates.k8s.io/v1: CertificateSigningRequest.
 
-Its spec says what is asked and by whom (`username`, `groups`, … are filled in by admission from its creator) and never
-changes. Its conditions have two writers: an approver sets Approved or Denied by the `approval` subresource, once and for all; the
-signer sets Failed, or the certificate, by `status`. Source: Kubernetes' pkg/apis/certificates/validation and KEP-1513.
+The spec is immutable. Admission fills in the requester (`username`, `groups`, …). An approver adds the Approved or Denied
+condition through the `approval` subresource, and that decision is final. The signer sets the certificate or the Failed
+condition through `status`. Source: Kubernetes' pkg/apis/certificates/validation and KEP-1513.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def _prepare(document: Document) -> None:
     document.setdefault("spec", {})
 
 
-def _carry(new: Document, old: Document) -> None:
+def _keep_spec(new: Document, old: Document) -> None:
     new["spec"] = old["spec"]
 
 
@@ -104,104 +104,106 @@ def _validate_request(encoded: str, errors: ErrorList) -> None:
 
 
 def validate_signer(name: str, errors: ErrorList) -> None:
-    """`example.org/signer-name`: a domain of at least two labels, and a path of labels joined by dots."""
-    where = "spec.signerName"
+    """Validate a signer name such as `example.org/signer-name`."""
+    field_path = "spec.signerName"
     if not name:
-        errors.required(where)
+        errors.required(field_path)
         return
     domain, slash, path = name.partition("/")
     if not slash or "/" in path:
-        errors.invalid(where, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'")
+        errors.invalid(
+            field_path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"
+        )
         return
     if "." not in domain:
-        errors.invalid(where, domain, "should be a domain with at least two segments separated by dots")
+        errors.invalid(field_path, domain, "should be a domain with at least two segments separated by dots")
     for part in (domain, path):
-        errors.format(where, part, formats.dns_subdomain(part))
+        errors.format(field_path, part, formats.dns_subdomain(part))
     if name == LEGACY_UNKNOWN:
-        errors.invalid(where, name, "the legacy signerName is not allowed via this API version")
+        errors.invalid(field_path, name, "the legacy signerName is not allowed via this API version")
 
 
 # --- conditions -----------------------------------------------------------------------------------------------------
 
 
 def conditions(document: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
-    """The conditions by type."""
-    found = document.get("status", {}).get("conditions", ())
-    return {condition.get("type", ""): condition for condition in found}
+    """Return the conditions by type."""
+    entries = document.get("status", {}).get("conditions", ())
+    return {condition.get("type", ""): condition for condition in entries}
 
 
-RELABELLED: Final = ("labels", "annotations")
+_MUTABLE_METADATA: Final = ("labels", "annotations")
 
 
-def _approve(document: Document, old: Document, now: str) -> Document:
-    """The `approval` subresource: conditions, and nothing else."""
+def _prepare_approval(document: Document, old: Document, now: str) -> Document:
+    """Prepare an update of the `approval` subresource. Of the status, only the conditions change."""
     conditions_sent = document.get("status", {}).get("conditions")
     if conditions_sent:
-        _stamp(conditions_sent, conditions(old), now)
+        _default_conditions(conditions_sent, conditions(old), now)
     status = {key: value for key, value in old.get("status", {}).items() if key != "conditions"}
     return {
-        **_relabelled(document, old),
+        **_with_sent_metadata(document, old),
         "status": {"conditions": conditions_sent, **status} if conditions_sent else status,
     }
 
 
-def _report(document: Document, old: Document, now: str) -> Document:
-    """The `status` subresource: the certificate and conditions."""
+def _prepare_status(document: Document, old: Document, now: str) -> Document:
+    """Prepare an update of the `status` subresource, which sets the certificate and the conditions."""
     status = document.get("status", {})
-    _stamp(status.get("conditions", []), conditions(old), now)
-    return {**_relabelled(document, old), "status": status}
+    _default_conditions(status.get("conditions", []), conditions(old), now)
+    return {**_with_sent_metadata(document, old), "status": status}
 
 
-def _relabelled(document: Document, old: Document) -> Document:
-    """The stored request with the labels and annotations that were sent: both subresources may change those."""
-    metadata = {key: value for key, value in old["metadata"].items() if key not in RELABELLED}
+def _with_sent_metadata(document: Document, old: Document) -> Document:
+    """Return the stored object with the request's labels and annotations, which both subresources may change."""
+    metadata = {key: value for key, value in old["metadata"].items() if key not in _MUTABLE_METADATA}
     sent = document.get("metadata", {})
-    return {**old, "metadata": {**metadata, **{key: sent[key] for key in RELABELLED if sent.get(key)}}}
+    return {**old, "metadata": {**metadata, **{key: sent[key] for key in _MUTABLE_METADATA if sent.get(key)}}}
 
 
-def _stamp(sent: list[Document], before: Mapping[str, Mapping[str, Any]], now: str) -> None:
+def _default_conditions(sent: list[Document], old_conditions: Mapping[str, Mapping[str, Any]], now: str) -> None:
     for condition in sent:
-        held = before.get(condition.get("type", ""))
+        previous = old_conditions.get(condition.get("type", ""))
         condition.setdefault("status", "True")
         condition.setdefault("lastUpdateTime", now)
         if "lastTransitionTime" not in condition:
-            same = held is not None and held.get("status") == condition["status"]
-            condition["lastTransitionTime"] = held.get("lastTransitionTime", now) if same and held else now
+            unchanged = previous is not None and previous.get("status") == condition["status"]
+            condition["lastTransitionTime"] = previous.get("lastTransitionTime", now) if unchanged and previous else now
 
 
 def _validate_status(new: Document, old: Document, errors: ErrorList) -> None:
     seen: set[str] = set()
     for index, condition in enumerate(new.get("status", {}).get("conditions", ())):
-        where = at("status.conditions", index)
+        field_path = at("status.conditions", index)
         kind = condition.get("type", "")
         if not kind:
-            errors.required(f"{where}.type")
+            errors.required(f"{field_path}.type")
         elif kind in seen:
-            errors.duplicate(f"{where}.type", kind)
+            errors.duplicate(f"{field_path}.type", kind)
         seen.add(kind)
         if kind in (*DECISIONS, FAILED):
-            errors.one_of(f"{where}.status", condition.get("status"), ("True",))
+            errors.one_of(f"{field_path}.status", condition.get("status"), ("True",))
         else:
-            errors.one_of(f"{where}.status", condition.get("status"), ("True", "False", "Unknown"))
+            errors.one_of(f"{field_path}.status", condition.get("status"), ("True", "False", "Unknown"))
     if {*DECISIONS} <= seen:
         errors.invalid("status.conditions", DENIED, "Approved and Denied conditions are mutually exclusive")
-    before = conditions(old)
+    old_conditions = conditions(old)
     for kind in (*DECISIONS, FAILED):
-        if kind in before and kind not in seen:
+        if kind in old_conditions and kind not in seen:
             errors.forbidden("status.conditions", f'updates may not remove a condition of type "{kind}"')
     _validate_certificate(new, old, errors)
 
 
 def _validate_certificate(new: Document, old: Document, errors: ErrorList) -> None:
-    issued, held = new.get("status", {}).get("certificate", ""), old.get("status", {}).get("certificate", "")
-    if held and issued != held:
+    issued, previous = new.get("status", {}).get("certificate", ""), old.get("status", {}).get("certificate", "")
+    if previous and issued != previous:
         errors.invalid("status.certificate", "<certificate data>", "field is immutable")
-    elif issued and not held:
+    elif issued and not previous:
         try:
-            found = _CERTIFICATE.search(base64.b64decode(issued, validate=True))
+            pem_block = _CERTIFICATE.search(base64.b64decode(issued, validate=True))
         except binascii.Error:
-            found = None
-        if found is None:
+            pem_block = None
+        if pem_block is None:
             errors.invalid(
                 "status.certificate", "<certificate data>", "must contain at least one PEM block of type CERTIFICATE"
             )
@@ -213,7 +215,7 @@ def _validate_approval(new: Document, old: Document, errors: ErrorList) -> None:
         errors.forbidden("status.conditions", 'updates may not add a condition of type "Failed"')
 
 
-def _validate_report(new: Document, old: Document, errors: ErrorList) -> None:
+def _validate_signer_update(new: Document, old: Document, errors: ErrorList) -> None:
     _validate_status(new, old, errors)
     for kind in DECISIONS:
         if kind in conditions(new).keys() - conditions(old).keys():
@@ -224,10 +226,10 @@ def _validate_report(new: Document, old: Document, errors: ErrorList) -> None:
 
 
 def condition_text(document: Mapping[str, Any]) -> str:
-    """CONDITION: Pending, Approved, Denied; then Failed, Issued."""
-    held = conditions(document)
-    words = [DENIED if DENIED in held else APPROVED if APPROVED in held else "Pending"]
-    if FAILED in held:
+    """Return the CONDITION column: Pending, Approved or Denied, followed by Failed and Issued if they apply."""
+    by_type = conditions(document)
+    words = [DENIED if DENIED in by_type else APPROVED if APPROVED in by_type else "Pending"]
+    if FAILED in by_type:
         words.append(FAILED)
     if document.get("status", {}).get("certificate"):
         words.append("Issued")
@@ -257,11 +259,11 @@ CERTIFICATE_SIGNING_REQUESTS: Final = Resource(
     namespaced=False,
     subresources=("status", "approval"),
     prepare_for_create=_prepare,
-    prepare_for_update=_carry,
+    prepare_for_update=_keep_spec,
     validate=_validate,
     subresource_updates={
-        "approval": SubresourceUpdate(_approve, _validate_approval),
-        "status": SubresourceUpdate(_report, _validate_report),
+        "approval": SubresourceUpdate(_prepare_approval, _validate_approval),
+        "status": SubresourceUpdate(_prepare_status, _validate_signer_update),
     },
     columns=(
         NAME,

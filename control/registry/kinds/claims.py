@@ -20,7 +20,7 @@ VOLUME_MODES: Final = ("Block", "Filesystem")
 
 
 def modes_text(modes: Any) -> str:
-    """Access modes as columns show them: RWO,ROX."""
+    """Abbreviate access modes for a table column: RWO,ROX."""
     return ",".join(short for mode, short in ACCESS_MODES.items() if mode in modes)
 
 
@@ -30,7 +30,7 @@ def default_claim_spec(spec: dict[str, Any]) -> None:
 
 
 def validate_modes(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check how a volume or claim may be mounted."""
+    """Validate the accessModes and volumeMode of a volume or claim."""
     modes = spec.get("accessModes", [])
     if not modes:
         errors.required(f"{path}.accessModes", "at least 1 access mode is required")

@@ -18,7 +18,7 @@ BUNDLE_LIMIT: Final = 1 << 20  # bytes
 _BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\n[^-]*(?:-(?!----)[^-]*)*-----END \1-----")
 
 
-def _name(value: str) -> str | None:
+def _name_problem(value: str) -> str | None:
     """A signer's bundles are called `example.com:signer:NAME`: each part between colons is a DNS subdomain."""
     return next(filter(None, map(formats.dns_subdomain, value.split(":"))), None)
 
@@ -55,10 +55,10 @@ def _validate_bundle(text: str, errors: ErrorList) -> None:
             return
         try:
             certificate = x509.load_pem_x509_certificate(block[0].encode())
-            authority = certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
+            is_ca = certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
         except (ValueError, x509.ExtensionNotFound):
-            authority = False
-        if not authority:
+            is_ca = False
+        if not is_ca:
             errors.invalid(path, "<value omitted>", f"entry {len(seen)} is not a CA certificate")
             return
         encoded = certificate.public_bytes(_der())
@@ -91,7 +91,7 @@ TRUST_BUNDLES = Resource(
     plural="clustertrustbundles",
     singular="clustertrustbundle",
     namespaced=False,
-    name_format=_name,
+    name_format=_name_problem,
     default=_default,
     validate=_validate,
     validate_update=_validate_update,

@@ -29,7 +29,7 @@ DATA_LIMIT: Final = 1 << 20  # bytes of all values of a ConfigMap or Secret: Kub
 # --- Namespace ------------------------------------------------------------------------------------------------------
 
 NAMESPACE_LABEL: Final = "kubernetes.io/metadata.name"  # lets selectors name namespaces (KEP-2161)
-NAMESPACE_FINALIZER: Final = "kubernetes"  # held until everything in the namespace is gone
+NAMESPACE_FINALIZER: Final = "kubernetes"  # removed when the namespace is empty
 
 
 def _default_namespace(document: Document) -> None:
@@ -43,8 +43,8 @@ def _prepare_namespace(document: Document) -> None:
     document["spec"] = {"finalizers": [NAMESPACE_FINALIZER]}
 
 
-def _carry_namespace(new: Document, old: Document) -> None:
-    new["spec"] = old.get("spec", {})  # its finalizers change by the finalize subresource alone
+def _prepare_namespace_update(new: Document, old: Document) -> None:
+    new["spec"] = old.get("spec", {})  # only the finalize subresource changes spec.finalizers
 
 
 def _namespace_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -64,7 +64,7 @@ NAMESPACES = Resource(
     name_format=formats.dns_label,
     default=_default_namespace,
     prepare_for_create=_prepare_namespace,
-    prepare_for_update=_carry_namespace,
+    prepare_for_update=_prepare_namespace_update,
     initial_status=lambda _: {"phase": "Active"},
     columns=(NAME, Column("Status", description="Active, or Terminating while its contents are being deleted"), AGE),
     row=_namespace_row,
@@ -89,16 +89,16 @@ def _default_node(document: Document) -> None:
 def _validate_node(document: Document, errors: ErrorList) -> None:
     seen = set()
     for index, taint in enumerate(document.get("spec", {}).get("taints", ())):
-        where = at("spec.taints", index)
+        taint_path = at("spec.taints", index)
         key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
-        errors.format(f"{where}.key", key, formats.qualified_name(key))
-        errors.format(f"{where}.value", value, formats.label_value(value))
+        errors.format(f"{taint_path}.key", key, formats.qualified_name(key))
+        errors.format(f"{taint_path}.value", value, formats.label_value(value))
         if not effect:
-            errors.required(f"{where}.effect")
+            errors.required(f"{taint_path}.effect")
         else:
-            errors.one_of(f"{where}.effect", effect, TAINT_EFFECTS)
+            errors.one_of(f"{taint_path}.effect", effect, TAINT_EFFECTS)
         if (key, effect) in seen:
-            errors.duplicate(where, taint)
+            errors.duplicate(taint_path, taint)
         seen.add((key, effect))
     for index, cidr in enumerate(document.get("spec", {}).get("podCIDRs", ())):
         errors.format(at("spec.podCIDRs", index), cidr, formats.cidr(cidr))
@@ -112,10 +112,12 @@ def _validate_node_update(new: Document, old: Document, errors: ErrorList) -> No
 
 
 def _validate_node_status(new: Document, old: Document, _problems: ErrorList) -> None:
-    """Resources advertised by hand, such as "example.com/dongle", are fully allocatable unless specified otherwise."""
+    """Copy a change in an extended resource's capacity to allocatable, unless the update changes allocatable too."""
     status, before = new["status"], old.get("status", {})
-    capacity, had = status.get("capacity", {}), before.get("capacity", {})
-    for name in [name for name in {**had, **capacity} if "/" in name and capacity.get(name) != had.get(name)]:
+    capacity, old_capacity = status.get("capacity", {}), before.get("capacity", {})
+    for name in [
+        name for name in {**old_capacity, **capacity} if "/" in name and capacity.get(name) != old_capacity.get(name)
+    ]:
         allocatable = status.setdefault("allocatable", {})
         if allocatable.get(name) == before.get("allocatable", {}).get(name):
             allocatable.pop(name, None)
@@ -123,14 +125,14 @@ def _validate_node_status(new: Document, old: Document, _problems: ErrorList) ->
                 allocatable[name] = capacity[name]
 
 
-def _carry_node(new: Document, old: Document) -> None:
+def _prepare_node_update(new: Document, old: Document) -> None:
     for name in ("podCIDR", "podCIDRs", "providerID"):
         if name in old.get("spec", {}):
             new.setdefault("spec", {}).setdefault(name, old["spec"][name])
 
 
 def node_status_text(document: Mapping[str, Any]) -> str:
-    """STATUS of a node: whether it is ready, and whether new pods may go there."""
+    """Return a node's STATUS column, such as "Ready,SchedulingDisabled"."""
     conditions = {c.get("type"): c.get("status") for c in document.get("status", {}).get("conditions", ())}
     words = ["Unknown" if "Ready" not in conditions else "Ready" if conditions["Ready"] == "True" else "NotReady"]
     if document.get("spec", {}).get("unschedulable"):
@@ -171,11 +173,11 @@ NODES = Resource(
     namespaced=False,
     subresources=("status", "proxy"),
     default=_default_node,
-    prepare_for_update=_carry_node,
+    prepare_for_update=_prepare_node_update,
     validate=_validate_node,
     validate_update=_validate_node_update,
     validate_status=_validate_node_status,
-    initial_status=lambda document: document.get("status", {}),  # an agent registers with what it found
+    initial_status=lambda document: document.get("status", {}),  # an agent registers its node with a status
     columns=(
         NAME,
         Column("Status", description="Whether the node is ready and schedulable"),
@@ -259,7 +261,7 @@ SERVICES = Resource(
     subresources=("status", "proxy"),
     name_format=formats.dns_label,
     default=services.default,
-    prepare_for_update=services.carry,
+    prepare_for_update=services.prepare_for_update,
     validate=services.validate,
     warn=services.warn,
     validate_update=services.validate_update,
@@ -277,8 +279,8 @@ def _validate_config_map(document: Document, errors: ErrorList) -> None:
     data, binary = document.get("data", {}), document.get("binaryData", {})
     for kind, entries in (("data", data), ("binaryData", binary)):
         for key in entries:
-            if why := formats.config_key(key):
-                errors.invalid(keyed(kind, key), key, why)
+            if problem := formats.config_key(key):
+                errors.invalid(keyed(kind, key), key, problem)
     size = 0
     if binary:
         for key in data.keys() & binary.keys():
@@ -391,7 +393,7 @@ SECRETS = Resource(
     selectable={"type": ""},
 )
 
-# The older way to bind a pod: what is posted here is done as what is posted to pods/NAME/binding.
+# The legacy way to bind a pod. A POST here is handled like a POST to pods/NAME/binding.
 BINDINGS = Resource(
     group="",
     version="v1",

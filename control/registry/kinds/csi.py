@@ -43,13 +43,15 @@ def _validate_driver(document: Document, errors: ErrorList) -> None:
         errors.one_of(at("spec.volumeLifecycleModes", index), mode, ("Persistent", "Ephemeral"))
     seen = set()
     for index, request in enumerate(spec.get("tokenRequests", ())):
-        where, audience = at("spec.tokenRequests", index), request.get("audience", "")
+        request_path, audience = at("spec.tokenRequests", index), request.get("audience", "")
         if audience in seen:
-            errors.duplicate(f"{where}.audience", audience)
+            errors.duplicate(f"{request_path}.audience", audience)
         seen.add(audience)
         seconds = request.get("expirationSeconds")
         if seconds is not None and not 600 <= seconds <= 1 << 32:
-            errors.invalid(f"{where}.expirationSeconds", seconds, "may not be less than 10 minutes or above 2^32 s")
+            errors.invalid(
+                f"{request_path}.expirationSeconds", seconds, "may not be less than 10 minutes or above 2^32 s"
+            )
     period = spec.get("nodeAllocatableUpdatePeriodSeconds")
     if period is not None and period < 10:
         errors.invalid("spec.nodeAllocatableUpdatePeriodSeconds", period, "must be greater than or equal to 10")
@@ -109,26 +111,26 @@ def _default_csi_node(document: Document) -> None:
 def _validate_csi_node(document: Document, errors: ErrorList) -> None:
     seen = set()
     for index, driver in enumerate(document["spec"]["drivers"]):
-        where, name = at("spec.drivers", index), driver.get("name", "")
+        driver_path, name = at("spec.drivers", index), driver.get("name", "")
         if not name:
-            errors.required(f"{where}.name")
+            errors.required(f"{driver_path}.name")
         else:
-            errors.format(f"{where}.name", name, formats.driver_name(name))
+            errors.format(f"{driver_path}.name", name, formats.driver_name(name))
         if name in seen:
-            errors.duplicate(f"{where}.name", name)
+            errors.duplicate(f"{driver_path}.name", name)
         seen.add(name)
         if not driver.get("nodeID"):
-            errors.required(f"{where}.nodeID")
-        errors.at_least(f"{where}.allocatable.count", driver.get("allocatable", {}).get("count"), 0)
-        for number, key in enumerate(driver.get("topologyKeys") or ()):
-            errors.format(at(f"{where}.topologyKeys", number), key, formats.qualified_name(key))
+            errors.required(f"{driver_path}.nodeID")
+        errors.at_least(f"{driver_path}.allocatable.count", driver.get("allocatable", {}).get("count"), 0)
+        for key_index, key in enumerate(driver.get("topologyKeys") or ()):
+            errors.format(at(f"{driver_path}.topologyKeys", key_index), key, formats.qualified_name(key))
 
 
 def _validate_csi_node_update(new: Document, old: Document, errors: ErrorList) -> None:
-    before = {driver.get("name"): driver for driver in old["spec"]["drivers"]}
+    old_drivers = {driver.get("name"): driver for driver in old["spec"]["drivers"]}
     for index, driver in enumerate(new["spec"]["drivers"]):
-        held = before.get(driver.get("name"))
-        if held is not None and {**driver, "allocatable": None} != {**held, "allocatable": None}:
+        old_driver = old_drivers.get(driver.get("name"))
+        if old_driver is not None and {**driver, "allocatable": None} != {**old_driver, "allocatable": None}:
             errors.invalid(at("spec.drivers", index), driver, "field is immutable")
 
 

@@ -1,7 +1,7 @@
-"""The group resource.k8s.io/v1: devices that drivers offer and pods ask for.
+"""The group resource.k8s.io/v1: dynamic resource allocation.
 
-Drivers offer with ResourceSlice and DeviceTaintRule, pods ask with ResourceClaim. Nothing allocates devices here: the
-objects are checked, kept and shown. Source: Kubernetes' validation of the group, KEP-4381.
+Drivers publish devices in ResourceSlices, and pods request them with ResourceClaims. Steersman validates and stores
+these objects, but does not allocate devices. Source: Kubernetes' validation of the group, KEP-4381.
 """
 
 from __future__ import annotations
@@ -52,23 +52,23 @@ def _selector_problem(expression: str) -> str | None:
 
 def _validate_selectors(selectors: Iterable[Mapping[str, Any]], path: str, errors: ErrorList) -> None:
     for index, selector in enumerate(selectors):
-        where = at(path, index)
+        item_path = at(path, index)
         if index == SELECTORS_MAX:
             errors.too_many(path, index + 1, SELECTORS_MAX)
-            return  # each costs some milliseconds
+            return  # compiling each selector takes milliseconds
         if selector.get("cel") is None:
-            errors.required(f"{where}.cel")
-        elif why := _selector_problem(selector["cel"].get("expression", "")):
-            errors.invalid(f"{where}.cel.expression", selector["cel"].get("expression", ""), why)
+            errors.required(f"{item_path}.cel")
+        elif problem := _selector_problem(selector["cel"].get("expression", "")):
+            errors.invalid(f"{item_path}.cel.expression", selector["cel"].get("expression", ""), problem)
 
 
 def _validate_config(config: Iterable[Mapping[str, Any]], path: str, errors: ErrorList) -> None:
-    for index, one in enumerate(config):
-        where, opaque = at(path, index), one.get("opaque")
+    for index, entry in enumerate(config):
+        item_path, opaque = at(path, index), entry.get("opaque")
         if opaque is None:
-            errors.required(f"{where}.opaque")
+            errors.required(f"{item_path}.opaque")
         else:
-            _validate_driver(opaque.get("driver", ""), f"{where}.opaque.driver", errors)
+            _validate_driver(opaque.get("driver", ""), f"{item_path}.opaque.driver", errors)
 
 
 def _validate_driver(name: str, path: str, errors: ErrorList) -> None:
@@ -107,9 +107,9 @@ DEVICE_CLASSES = Resource(
 
 def _default_devices(spec: Mapping[str, Any]) -> None:
     for request in (spec.get("devices") or {}).get("requests") or ():
-        for one in (request.get("exactly"), *(request.get("firstAvailable") or ())):
-            if one is not None and one.setdefault("allocationMode", "ExactCount") == "ExactCount":
-                one.setdefault("count", 1)
+        for subrequest in (request.get("exactly"), *(request.get("firstAvailable") or ())):
+            if subrequest is not None and subrequest.setdefault("allocationMode", "ExactCount") == "ExactCount":
+                subrequest.setdefault("count", 1)
 
 
 def _validate_devices(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -119,27 +119,29 @@ def _validate_devices(spec: Mapping[str, Any], path: str, errors: ErrorList) -> 
         errors.too_many(f"{path}.devices.requests", len(requests), REQUESTS_MAX)
     names: set[str] = set()
     for index, request in enumerate(requests):
-        where = at(f"{path}.devices.requests", index)
-        _validate_name(request.get("name", ""), names, f"{where}.name", errors)
+        item_path = at(f"{path}.devices.requests", index)
+        _validate_name(request.get("name", ""), names, f"{item_path}.name", errors)
         exactly, alternatives = request.get("exactly"), request.get("firstAvailable") or ()
         if (exactly is None) == (not alternatives):
-            errors.invalid(where, request, "exactly one of `exactly` or `firstAvailable` is required")
+            errors.invalid(item_path, request, "exactly one of `exactly` or `firstAvailable` is required")
         if len(alternatives) > ALTERNATIVES_MAX:
-            errors.too_many(f"{where}.firstAvailable", len(alternatives), ALTERNATIVES_MAX)
+            errors.too_many(f"{item_path}.firstAvailable", len(alternatives), ALTERNATIVES_MAX)
         if exactly is not None:
-            _validate_request(exactly, f"{where}.exactly", errors)
-        inner: set[str] = set()
-        for number, one in enumerate(alternatives):
-            place = at(f"{where}.firstAvailable", number)
-            _validate_name(one.get("name", ""), inner, f"{place}.name", errors)
-            _validate_request(one, place, errors)
-        names |= {f"{request.get('name', '')}/{name}" for name in inner}
+            _validate_request(exactly, f"{item_path}.exactly", errors)
+        subrequest_names: set[str] = set()
+        for position, subrequest in enumerate(alternatives):
+            subrequest_path = at(f"{item_path}.firstAvailable", position)
+            _validate_name(subrequest.get("name", ""), subrequest_names, f"{subrequest_path}.name", errors)
+            _validate_request(subrequest, subrequest_path, errors)
+        names |= {f"{request.get('name', '')}/{name}" for name in subrequest_names}
     for field in ("constraints", "config"):
-        for index, one in enumerate(devices.get(field) or ()):
-            for number, name in enumerate(one.get("requests") or ()):
+        for index, entry in enumerate(devices.get(field) or ()):
+            for position, name in enumerate(entry.get("requests") or ()):
                 if name not in names:
-                    where = at(f"{path}.devices.{field}", index)
-                    errors.invalid(at(f"{where}.requests", number), name, "must be the name of a request in the claim")
+                    item_path = at(f"{path}.devices.{field}", index)
+                    errors.invalid(
+                        at(f"{item_path}.requests", position), name, "must be the name of a request in the claim"
+                    )
     _validate_config(devices.get("config") or (), f"{path}.devices.config", errors)
 
 
@@ -172,7 +174,7 @@ def _validate_claim(document: Document, errors: ErrorList) -> None:
     _validate_devices(document["spec"], "spec", errors)
 
 
-def _fixed_spec(new: Document, old: Document, errors: ErrorList) -> None:
+def _immutable_spec(new: Document, old: Document, errors: ErrorList) -> None:
     errors.immutable("spec", new["spec"], old["spec"])
 
 
@@ -195,7 +197,7 @@ RESOURCE_CLAIMS = Resource(
     subresources=("status",),
     default=_default_claim,
     validate=_validate_claim,
-    validate_update=_fixed_spec,
+    validate_update=_immutable_spec,
     columns=(NAME, Column("State", description="State of the claim: pending, allocated or reserved"), AGE),
     row=_claim_row,
     status_metadata=(),
@@ -218,7 +220,7 @@ RESOURCE_CLAIM_TEMPLATES = Resource(
     singular="resourceclaimtemplate",
     default=_default_template,
     validate=_validate_template,
-    validate_update=_fixed_spec,
+    validate_update=_immutable_spec,
     columns=(NAME, AGE),
     row=lambda document, now: [document["metadata"]["name"], created(document, now)],
 )
@@ -242,11 +244,13 @@ def _validate_slice(document: Document, errors: ErrorList) -> None:
         errors.required("spec.pool.name")
     errors.at_least("spec.pool.generation", pool["generation"], 0)
     errors.at_least("spec.pool.resourceSliceCount", pool["resourceSliceCount"], 1)
-    places = [name for name in ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection") if spec.get(name)]
-    if len(places) != 1:
+    node_fields = [
+        name for name in ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection") if spec.get(name)
+    ]
+    if len(node_fields) != 1:
         errors.invalid(
             "spec",
-            places,
+            node_fields,
             "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required",
         )
     devices = spec.get("devices") or ()
@@ -254,15 +258,15 @@ def _validate_slice(document: Document, errors: ErrorList) -> None:
         errors.too_many("spec.devices", len(devices), DEVICES_MAX)
     names: set[str] = set()
     for index, device in enumerate(devices):
-        where = at("spec.devices", index)
-        _validate_name(device.get("name", ""), names, f"{where}.name", errors)
-        for number, taint in enumerate(device.get("taints") or ()):
-            _validate_taint(taint, at(f"{where}.taints", number), errors)
+        item_path = at("spec.devices", index)
+        _validate_name(device.get("name", ""), names, f"{item_path}.name", errors)
+        for position, taint in enumerate(device.get("taints") or ()):
+            _validate_taint(taint, at(f"{item_path}.taints", position), errors)
 
 
 def _validate_slice_update(new: Document, old: Document, errors: ErrorList) -> None:
-    for place in ("driver", "nodeName"):
-        errors.immutable(f"spec.{place}", new["spec"].get(place), old["spec"].get(place))
+    for name in ("driver", "nodeName"):
+        errors.immutable(f"spec.{name}", new["spec"].get(name), old["spec"].get(name))
     errors.immutable("spec.pool.name", new["spec"]["pool"]["name"], old["spec"]["pool"]["name"])
 
 

@@ -29,50 +29,50 @@ def _default(document: Document) -> None:
 
 
 def _validate(document: Document, errors: ErrorList) -> None:
-    kind, endpoints, ports = document.get("addressType", ""), document["endpoints"], document.get("ports", [])
-    if not kind:
+    address_type, endpoints, ports = document.get("addressType", ""), document["endpoints"], document.get("ports", [])
+    if not address_type:
         errors.required("addressType")
     else:
-        errors.one_of("addressType", kind, ADDRESS_TYPES)
+        errors.one_of("addressType", address_type, ADDRESS_TYPES)
     if len(endpoints) > ENDPOINTS_MAX:
         errors.too_many("endpoints", len(endpoints), ENDPOINTS_MAX)
     for index, endpoint in enumerate(endpoints):
-        _validate_endpoint(endpoint, kind, at("endpoints", index), errors)
+        _validate_endpoint(endpoint, address_type, at("endpoints", index), errors)
     if len(ports) > PORTS_MAX:
         errors.too_many("ports", len(ports), PORTS_MAX)
     names = set()
     for index, port in enumerate(ports):
-        where = at("ports", index)
+        port_path = at("ports", index)
         if port["name"]:
-            errors.format(f"{where}.name", port["name"], formats.dns_label(port["name"]))
+            errors.format(f"{port_path}.name", port["name"], formats.dns_label(port["name"]))
         if port["name"] in names:
-            errors.duplicate(f"{where}.name", port["name"])
+            errors.duplicate(f"{port_path}.name", port["name"])
         names.add(port["name"])
-        errors.one_of(f"{where}.protocol", port["protocol"], PROTOCOLS)
+        errors.one_of(f"{port_path}.protocol", port["protocol"], PROTOCOLS)
         if "port" in port:
-            errors.format(f"{where}.port", port["port"], formats.port_number(port["port"]))
+            errors.format(f"{port_path}.port", port["port"], formats.port_number(port["port"]))
 
 
-def _validate_endpoint(endpoint: dict[str, Any], kind: str, path: str, errors: ErrorList) -> None:
+def _validate_endpoint(endpoint: dict[str, Any], address_type: str, path: str, errors: ErrorList) -> None:
     addresses = endpoint.get("addresses", ())
     if not addresses:
         errors.required(f"{path}.addresses", "must contain at least 1 address")
     if len(addresses) > ADDRESSES_MAX:
         errors.too_many(f"{path}.addresses", len(addresses), ADDRESSES_MAX)
     for index, address in enumerate(addresses):
-        errors.format(at(f"{path}.addresses", index), address, _address_problem(address, kind))
+        errors.format(at(f"{path}.addresses", index), address, _address_problem(address, address_type))
     for name, check in (("hostname", formats.dns_label), ("nodeName", formats.dns_subdomain)):
         if name in endpoint:
             errors.format(f"{path}.{name}", endpoint[name], check(endpoint[name]))
 
 
-def _address_problem(address: str, kind: str) -> str | None:
-    if kind == "FQDN":
+def _address_problem(address: str, address_type: str) -> str | None:
+    if address_type == "FQDN":
         return formats.dns_subdomain(address)
-    if why := formats.ip_address(address):
-        return why
-    if kind in ("IPv4", "IPv6") and f"IPv{ipaddress.ip_address(address).version}" != kind:
-        return f"must be an {kind} address, to match the slice's addressType"
+    if problem := formats.ip_address(address):
+        return problem
+    if address_type in ("IPv4", "IPv6") and f"IPv{ipaddress.ip_address(address).version}" != address_type:
+        return f"must be an {address_type} address, to match the slice's addressType"
     return None
 
 
@@ -80,7 +80,7 @@ def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
     errors.immutable("addressType", new.get("addressType"), old.get("addressType"))
 
 
-def _some(values: list[str]) -> str:
+def _format_list(values: list[str]) -> str:
     if not values:
         return UNSET
     more = f" + {len(values) - MAX_LISTED_ITEMS} more..." if len(values) > MAX_LISTED_ITEMS else ""
@@ -93,8 +93,8 @@ def _row(document: Document, now: dt.datetime) -> list[Any]:
     return [
         document["metadata"]["name"],
         document["addressType"],
-        _some(ports),
-        _some(addresses),
+        _format_list(ports),
+        _format_list(addresses),
         created(document, now),
     ]
 

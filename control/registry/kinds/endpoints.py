@@ -1,6 +1,6 @@
-"""The core group's Endpoints (deprecated for EndpointSlice).
+"""The core group's Endpoints, which is deprecated in favour of EndpointSlice.
 
-Source: Kubernetes' core validation; an address must be one that packets can be sent to from another host.
+Loopback, link-local and unspecified addresses are rejected. Source: Kubernetes' core validation.
 """
 
 from __future__ import annotations
@@ -27,34 +27,34 @@ def _default(document: Document) -> None:
 
 def _validate(document: Document, errors: ErrorList) -> None:
     for index, subset in enumerate(document.get("subsets", ())):
-        where = at("subsets", index)
+        subset_path = at("subsets", index)
         if not subset.get("addresses") and not subset.get("notReadyAddresses"):
-            errors.required(where, "must specify `addresses` or `notReadyAddresses`")
+            errors.required(subset_path, "must specify `addresses` or `notReadyAddresses`")
         for kind in ("addresses", "notReadyAddresses"):
-            for number, address in enumerate(subset.get(kind, ())):
-                _validate_address(address, at(f"{where}.{kind}", number), errors)
+            for position, address in enumerate(subset.get(kind, ())):
+                _validate_address(address, at(f"{subset_path}.{kind}", position), errors)
         ports = subset.get("ports", ())
-        for number, port in enumerate(ports):
-            _validate_port(port, len(ports) > 1, at(f"{where}.ports", number), errors)
+        for position, port in enumerate(ports):
+            _validate_port(port, len(ports) > 1, at(f"{subset_path}.ports", position), errors)
 
 
 def _validate_address(address: Document, path: str, errors: ErrorList) -> None:
-    text = address.get("ip", "")
-    if why := formats.ip_address(text):
-        errors.invalid(f"{path}.ip", text, why)
+    ip = address.get("ip", "")
+    if problem := formats.ip_address(ip):
+        errors.invalid(f"{path}.ip", ip, problem)
     else:
-        errors.format(f"{path}.ip", text, formats.endpoint_ip(text))
+        errors.format(f"{path}.ip", ip, formats.endpoint_ip(ip))
     if address.get("hostname"):
         errors.format(f"{path}.hostname", address["hostname"], formats.dns_label(address["hostname"]))
     if "nodeName" in address:
         errors.format(f"{path}.nodeName", address["nodeName"], formats.dns_subdomain(address["nodeName"]))
 
 
-def _validate_port(port: Document, named: bool, path: str, errors: ErrorList) -> None:
+def _validate_port(port: Document, name_required: bool, path: str, errors: ErrorList) -> None:
     name = port.get("name", "")
     if name:
         errors.format(f"{path}.name", name, formats.dns_label(name))
-    elif named:
+    elif name_required:
         errors.required(f"{path}.name")
     errors.format(f"{path}.port", port.get("port", 0), formats.port_number(port.get("port", 0)))
     errors.one_of(f"{path}.protocol", port["protocol"], PROTOCOLS)
@@ -62,22 +62,22 @@ def _validate_port(port: Document, named: bool, path: str, errors: ErrorList) ->
         errors.format(f"{path}.appProtocol", port["appProtocol"], formats.qualified_name(port["appProtocol"]))
 
 
-def _shown_address(text: str, port: Any) -> str:
-    return f"[{text}]:{port}" if ":" in text else f"{text}:{port}"
+def _join_host_port(ip: str, port: Any) -> str:
+    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:
-    found: list[str] = []
+    endpoints: list[str] = []
     for subset in document.get("subsets", ()):
         addresses = [address.get("ip", "") for address in subset.get("addresses", ())]
         ports = subset.get("ports", ())
-        found += [_shown_address(text, port.get("port")) for port in ports for text in addresses]
+        endpoints += [_join_host_port(ip, port.get("port")) for port in ports for ip in addresses]
         if not ports:
-            found += addresses
-    more = f" + {len(found) - MAX_LISTED_ENDPOINTS} more..." if len(found) > MAX_LISTED_ENDPOINTS else ""
+            endpoints += addresses
+    more = f" + {len(endpoints) - MAX_LISTED_ENDPOINTS} more..." if len(endpoints) > MAX_LISTED_ENDPOINTS else ""
     return [
         document["metadata"]["name"],
-        (",".join(found[:MAX_LISTED_ENDPOINTS]) + more) or NONE,
+        (",".join(endpoints[:MAX_LISTED_ENDPOINTS]) + more) or NONE,
         created(document, now),
     ]
 

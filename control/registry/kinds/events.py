@@ -1,8 +1,8 @@
 """Event, and the virtual resource ComponentStatus.
 
-An Event of the core group is stored; events.k8s.io has other names for the same fields. Events are recorded with either
-group's client, and read by either. Those of the new group must say when, who and what was done; the core group asks
-that only of events that have an eventTime. Source: Kubernetes' events validation and conversion.
+Events are stored in the core group's form. events.k8s.io serves the same objects with different field names. It requires
+an eventTime, a reporter, an action and a reason. The core group requires the last three only if eventTime is set.
+Source: Kubernetes' events validation and conversion.
 """
 
 from __future__ import annotations
@@ -26,12 +26,14 @@ NOTE_MAX: Final = 1024  # bytes of an event's message
 
 def _validate_event(document: Document, errors: ErrorList) -> None:
     involved, namespace = document.get("involvedObject", {}), document["metadata"].get("namespace", "")
-    about = involved.get("namespace", "")
-    if about and about != namespace:
-        errors.invalid("involvedObject.namespace", about, "does not match event.namespace")
-    if not about and namespace not in ("default", "kube-system", ""):
+    involved_namespace = involved.get("namespace", "")
+    if involved_namespace and involved_namespace != namespace:
+        errors.invalid("involvedObject.namespace", involved_namespace, "does not match event.namespace")
+    if not involved_namespace and namespace not in ("default", "kube-system", ""):
         errors.invalid(
-            "involvedObject.namespace", about, "events of cluster-scoped objects must be in the namespace default"
+            "involvedObject.namespace",
+            involved_namespace,
+            "events of cluster-scoped objects must be in the namespace default",
         )
     if document.get("type"):
         errors.one_of("type", document["type"], ("Normal", "Warning"))
@@ -117,7 +119,7 @@ EVENTS = Resource(
 
 # --- events.k8s.io --------------------------------------------------------------------------------------------------
 
-_NAMES: Final[Mapping[str, str]] = {  # in events.k8s.io: in the core group
+_TO_CORE_NAMES: Final[Mapping[str, str]] = {
     "regarding": "involvedObject",
     "note": "message",
     "reportingController": "reportingComponent",
@@ -126,18 +128,18 @@ _NAMES: Final[Mapping[str, str]] = {  # in events.k8s.io: in the core group
     "deprecatedLastTimestamp": "lastTimestamp",
     "deprecatedCount": "count",
 }
-_CORE_NAMES: Final[Mapping[str, str]] = {core: new for new, core in _NAMES.items()}
+_FROM_CORE_NAMES: Final[Mapping[str, str]] = {core: new for new, core in _TO_CORE_NAMES.items()}
 
 
 def to_core(document: Document) -> Document:
-    """An event of events.k8s.io as the core group writes it."""
-    converted = {_NAMES.get(key, key): value for key, value in document.items()}
+    """Convert an Event from events.k8s.io to the core group."""
+    converted = {_TO_CORE_NAMES.get(key, key): value for key, value in document.items()}
     return {"involvedObject": {}, "reportingComponent": "", "reportingInstance": ""} | converted
 
 
 def from_core(document: Document) -> Document:
-    """An event of the core group as events.k8s.io writes it."""
-    converted = {_CORE_NAMES.get(key, key): value for key, value in document.items()}
+    """Convert an Event from the core group to events.k8s.io."""
+    converted = {_FROM_CORE_NAMES.get(key, key): value for key, value in document.items()}
     for name in ("regarding", "reportingController", "reportingInstance"):
         if not converted.get(name):
             converted.pop(name, None)
@@ -145,10 +147,10 @@ def from_core(document: Document) -> Document:
     return converted
 
 
-def _validate_new(document: Document, errors: ErrorList) -> None:
+def _validate_events_v1(document: Document, errors: ErrorList) -> None:
     _validate_event(to_core(dict(document)), errors)
     if document["metadata"].get("resourceVersion"):
-        return  # recorded before, maybe by a client of the core group
+        return  # an existing event may have been created through the core group
     for name, unset in (
         ("deprecatedCount", 0),
         ("deprecatedFirstTimestamp", None),
@@ -178,7 +180,7 @@ def _validate_series(document: Document, errors: ErrorList) -> None:
         errors.required("series.lastObservedTime")
 
 
-def _validate_new_update(new: Document, old: Document, errors: ErrorList) -> None:
+def _validate_events_v1_update(new: Document, old: Document, errors: ErrorList) -> None:
     """An event records what happened, so only its series may change."""
     for name in sorted((new.keys() | old.keys()) - {"apiVersion", "kind", "metadata", "series"}):
         errors.immutable(name, new.get(name) or None, old.get(name) or None)  # an empty struct equals an absent one
@@ -192,8 +194,8 @@ EVENTS_V1 = version_of(
     to_core,
     from_core,
     group="events.k8s.io",
-    validate=_validate_new,
-    validate_update=_validate_new_update,
+    validate=_validate_events_v1,
+    validate_update=_validate_events_v1_update,
     selectable={
         "regarding.kind": "",
         "regarding.namespace": "",
@@ -213,8 +215,8 @@ EVENTS_V1 = version_of(
 
 def _component_row(document: Document, _now: dt.datetime) -> list[Any]:
     health: Document = next((c for c in document.get("conditions", ()) if c.get("type") == "Healthy"), {})
-    shown = {"True": "Healthy", "False": "Unhealthy"}.get(health.get("status", ""), "Unknown")
-    return [document["metadata"]["name"], shown, health.get("message", ""), health.get("error", "")]
+    status = {"True": "Healthy", "False": "Unhealthy"}.get(health.get("status", ""), "Unknown")
+    return [document["metadata"]["name"], status, health.get("message", ""), health.get("error", "")]
 
 
 COMPONENT_STATUSES = Resource(

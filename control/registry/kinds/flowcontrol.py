@@ -1,7 +1,6 @@
 """The group flowcontrol.apiserver.k8s.io/v1: FlowSchema and PriorityLevelConfiguration.
 
-What they do to requests is in `control/api/flowcontrol`. Source: Kubernetes' defaults and validation of the group,
-KEP-1040.
+`control/api/flowcontrol` enforces them. Source: Kubernetes' defaults and validation of the group, KEP-1040.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from control.registry.tables import NONE, created
 GROUP: Final = "flowcontrol.apiserver.k8s.io"
 PRECEDENCE_MAX: Final = 10_000
 QUEUES_MAX: Final = 10_000_000
-HAND_BITS_MAX: Final = 60  # of the number from which a flow's queues are dealt
+HAND_BITS_MAX: Final = 60  # bits of a flow's hash that shuffle sharding may use to pick its queues
 ANY: Final = "*"
 
 # The field that identifies a subject of each kind, and its required parts.
@@ -51,26 +50,28 @@ def _validate_rule(rule: Mapping[str, Any], path: str, errors: ErrorList) -> Non
     if not rule.get("subjects"):
         errors.required(f"{path}.subjects", "subjects must contain at least one value")
     for index, subject in enumerate(rule.get("subjects") or ()):
-        where, kind = at(f"{path}.subjects", index), subject.get("kind")
+        item_path, kind = at(f"{path}.subjects", index), subject.get("kind")
         if kind not in _SUBJECTS:
-            errors.unsupported(f"{where}.kind", kind, _SUBJECTS)
+            errors.unsupported(f"{item_path}.kind", kind, _SUBJECTS)
             continue
         name, parts = _SUBJECTS[kind]
         for other, _ in _SUBJECTS.values():
             if other != name and subject.get(other) is not None:
-                errors.forbidden(f"{where}.{other}", f"{other} is forbidden when subject kind is not '{kind}'")
+                errors.forbidden(f"{item_path}.{other}", f"{other} is forbidden when subject kind is not '{kind}'")
         for part in parts:
             if not (subject.get(name) or {}).get(part):
-                errors.required(f"{where}.{name}.{part}")
+                errors.required(f"{item_path}.{name}.{part}")
     if not rule.get("resourceRules") and not rule.get("nonResourceRules"):
         errors.required(path, "at least one of resourceRules and nonResourceRules has to be non-empty")
-    for index, one in enumerate(rule.get("resourceRules") or ()):
-        where = at(f"{path}.resourceRules", index)
-        _validate_names(one, where, ("verbs", "apiGroups", "resources"), errors)
-        if not one.get("namespaces") and not one.get("clusterScope"):
-            errors.required(f"{where}.namespaces", "resource rules that are not cluster scoped must supply namespaces")
-    for index, one in enumerate(rule.get("nonResourceRules") or ()):
-        _validate_names(one, at(f"{path}.nonResourceRules", index), ("verbs", "nonResourceURLs"), errors)
+    for index, resource_rule in enumerate(rule.get("resourceRules") or ()):
+        item_path = at(f"{path}.resourceRules", index)
+        _validate_names(resource_rule, item_path, ("verbs", "apiGroups", "resources"), errors)
+        if not resource_rule.get("namespaces") and not resource_rule.get("clusterScope"):
+            errors.required(
+                f"{item_path}.namespaces", "resource rules that are not cluster scoped must supply namespaces"
+            )
+    for index, url_rule in enumerate(rule.get("nonResourceRules") or ()):
+        _validate_names(url_rule, at(f"{path}.nonResourceRules", index), ("verbs", "nonResourceURLs"), errors)
 
 
 def _validate_names(rule: Mapping[str, Any], path: str, fields: tuple[str, ...], errors: ErrorList) -> None:

@@ -20,8 +20,8 @@ NO_IPV6: Final = "Services get only IPv4 addresses"
 
 def _canonical_address(value: str) -> str | None:
     """An IPAddress's name must be the address in canonical form."""
-    if why := formats.ip_address(value):
-        return why
+    if problem := formats.ip_address(value):
+        return problem
     canonical = str(ipaddress.ip_address(value))
     return None if canonical == value else f"must be in canonical form ({canonical})"
 
@@ -49,8 +49,8 @@ def _validate_address_update(new: Document, old: Document, errors: ErrorList) ->
 def _address_row(document: Document, now: dt.datetime) -> list[Any]:
     parent = document["spec"]["parentRef"]
     resource = ".".join(filter(None, (parent["resource"], parent.get("group"))))
-    holder = "/".join(filter(None, (resource, parent.get("namespace"), parent["name"])))
-    return [document["metadata"]["name"], holder, created(document, now)]
+    parent_ref = "/".join(filter(None, (resource, parent.get("namespace"), parent["name"])))
+    return [document["metadata"]["name"], parent_ref, created(document, now)]
 
 
 IP_ADDRESSES = Resource(
@@ -80,8 +80,8 @@ def _validate_range(document: Document, errors: ErrorList) -> None:
         errors.invalid("spec.cidrs", cidrs, "may only hold up to 2 values")
     families = set()
     for index, text in enumerate(cidrs):
-        if why := formats.cidr(text):
-            errors.invalid(at("spec.cidrs", index), text, why)
+        if problem := formats.cidr(text):
+            errors.invalid(at("spec.cidrs", index), text, problem)
             continue
         network = ipaddress.ip_network(text, strict=False)
         if str(network) != text:

@@ -1,5 +1,5 @@
-"""The group metrics.k8s.io/v1beta1: what nodes and pods use, for `kubectl top` and autoscalers, and how full claims
-are. Measured, never stored.
+"""The group metrics.k8s.io/v1beta1: resource usage of nodes, pods and claims, for `kubectl top` and autoscalers.
+These objects are never stored.
 
 The group belongs to a separate project (metrics-server), so its schemas are not among the published ones and are
 defined here. metrics-server has no metrics for claims. `control.api.metrics.resource` serves the group.
@@ -136,7 +136,7 @@ RESOURCES: Final = (NODE_METRICS, POD_METRICS, CLAIM_METRICS)
 
 
 def cpu_text(nanocores: int) -> str:
-    """CPU as metrics-server writes it.
+    """Format CPU usage as metrics-server does.
 
     >>> cpu_text(0), cpu_text(142_372_023)
     ('0', '142372023n')
@@ -145,7 +145,7 @@ def cpu_text(nanocores: int) -> str:
 
 
 def memory_text(size: int) -> str:
-    """Memory likewise, in whole KiB.
+    """Format a size as metrics-server does, in whole KiB.
 
     >>> memory_text(1_500_000)
     '1464Ki'

@@ -20,17 +20,17 @@ from control.registry.resources import Column, Document, Resource
 from control.registry.selectors import parsed, validate_selector
 from control.registry.tables import NONE, created
 
-CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # what ingressClassName was before 1.18
+CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # replaced by ingressClassName in Kubernetes 1.18
 PATH_TYPES: Final = ("Exact", "ImplementationSpecific", "Prefix")
 CONTROLLER_MAX: Final = 250  # characters
-# What a path that is matched literally must not hold: it would be read in two ways.
+# Sequences that would make an Exact or Prefix path ambiguous.
 _AMBIGUOUS: Final = ("//", "/./", "/../", "%2f", "%2F")
 _AMBIGUOUS_ENDS: Final = ("/..", "/.")
 _wildcard = re.compile(r"\*\.[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*").fullmatch
 
 
 def wildcard_subdomain(value: str) -> str | None:
-    """A host that stands for all names one label below a domain."""
+    """Validate a wildcard host such as `*.example.com`."""
     if len(value) > formats.SUBDOMAIN_MAX or not _wildcard(value):
         return "a wildcard host must be '*.' followed by a lower-case DNS name (e.g. '*.example.com')"
     return None
@@ -95,11 +95,11 @@ def _validate_rule(rule: Mapping[str, Any], path: str, errors: ErrorList) -> Non
 
 
 def _validate_path(entry: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    kind, text = entry.get("pathType"), entry.get("path", "")
-    if kind is None:
+    path_type, text = entry.get("pathType"), entry.get("path", "")
+    if path_type is None:
         errors.required(f"{path}.pathType", "pathType must be specified")
-        return  # how the path is to be read is not known
-    match kind:
+        return  # the path cannot be validated without its type
+    match path_type:
         case "Exact" | "Prefix":
             if not text.startswith("/"):
                 errors.invalid(f"{path}.path", text, "must be an absolute path")
@@ -113,7 +113,7 @@ def _validate_path(entry: Mapping[str, Any], path: str, errors: ErrorList) -> No
             if text and not text.startswith("/"):
                 errors.invalid(f"{path}.path", text, "must be an absolute path")
         case _:
-            errors.unsupported(f"{path}.pathType", kind, PATH_TYPES)
+            errors.unsupported(f"{path}.pathType", path_type, PATH_TYPES)
     _validate_backend(entry.get("backend", {}), f"{path}.backend", errors)
 
 
@@ -142,7 +142,7 @@ def _validate_backend(backend: Mapping[str, Any], path: str, errors: ErrorList) 
 
 
 def _validate_reference(reference: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check what names an object of some kind."""
+    """Validate a reference by apiGroup, kind and name."""
     if reference.get("apiGroup") is not None:
         errors.format(f"{path}.apiGroup", reference["apiGroup"], formats.dns_subdomain(reference["apiGroup"]))
     for name in ("kind", "name"):
@@ -168,7 +168,7 @@ def _ingress_row(document: Document, now: dt.datetime) -> list[Any]:
     ]
 
 
-def _warn_of_ingress(document: Document, old: Document | None) -> list[str]:
+def _ingress_warnings(document: Document, old: Document | None) -> list[str]:
     key = "kubernetes.io/ingress.class"
     annotated = key in document["metadata"].get("annotations", ())
     if old is not None or not annotated or "ingressClassName" in document["spec"]:
@@ -186,7 +186,7 @@ INGRESSES = Resource(
     subresources=("status",),
     default=_default_ingress,
     validate=_validate_ingress,
-    warn=_warn_of_ingress,
+    warn=_ingress_warnings,
     initial_status=lambda _: {"loadBalancer": {}},
     columns=(
         NAME,
@@ -239,11 +239,11 @@ def _validate_class_update(new: Document, old: Document, errors: ErrorList) -> N
 def _class_row(document: Document, now: dt.datetime) -> list[Any]:
     spec = document["spec"]
     parameters = spec.get("parameters")
-    shown = NONE
+    reference = NONE
     if parameters:
         group = parameters.get("apiGroup")
-        shown = f"{parameters['kind']}{f'.{group}' if group else ''}/{parameters['name']}"
-    return [document["metadata"]["name"], spec.get("controller", ""), shown, created(document, now)]
+        reference = f"{parameters['kind']}{f'.{group}' if group else ''}/{parameters['name']}"
+    return [document["metadata"]["name"], spec.get("controller", ""), reference, created(document, now)]
 
 
 INGRESS_CLASSES = Resource(
@@ -285,11 +285,11 @@ def _validate_policy(document: Document, errors: ErrorList) -> None:
     validate_selector(spec["podSelector"], "spec.podSelector", errors)
     for kind, peers in (("ingress", "from"), ("egress", "to")):
         for index, rule in enumerate(spec.get(kind, ())):
-            where = at(f"spec.{kind}", index)
-            for number, port in enumerate(rule.get("ports", ())):
-                _validate_policy_port(port, at(f"{where}.ports", number), errors)
-            for number, peer in enumerate(rule.get(peers, ())):
-                _validate_peer(peer, at(f"{where}.{peers}", number), errors)
+            rule_path = at(f"spec.{kind}", index)
+            for position, port in enumerate(rule.get("ports", ())):
+                _validate_policy_port(port, at(f"{rule_path}.ports", position), errors)
+            for position, peer in enumerate(rule.get(peers, ())):
+                _validate_peer(peer, at(f"{rule_path}.{peers}", position), errors)
     types = spec["policyTypes"]
     if len(types) > 2:
         errors.invalid("spec.policyTypes", types, "may not specify more than two policyTypes")
@@ -333,22 +333,22 @@ def _validate_block(block: Mapping[str, Any], path: str, errors: ErrorList) -> N
     if not text:
         errors.required(f"{path}.cidr")
         return
-    if why := formats.cidr(text):
-        errors.invalid(f"{path}.cidr", text, why)
+    if problem := formats.cidr(text):
+        errors.invalid(f"{path}.cidr", text, problem)
         return
-    whole = ipaddress.ip_network(text, strict=False)
+    network = ipaddress.ip_network(text, strict=False)
     for index, part in enumerate(block.get("except", ())):
-        where = at(f"{path}.except", index)
-        if why := formats.cidr(part):
-            errors.invalid(where, part, why)
+        except_path = at(f"{path}.except", index)
+        if problem := formats.cidr(part):
+            errors.invalid(except_path, part, problem)
             continue
-        inner = ipaddress.ip_network(part, strict=False)
-        inside = inner.version == whole.version and (
-            int(whole.network_address) <= int(inner.network_address)
-            and int(inner.broadcast_address) <= int(whole.broadcast_address)
+        excluded = ipaddress.ip_network(part, strict=False)
+        inside = excluded.version == network.version and (
+            int(network.network_address) <= int(excluded.network_address)
+            and int(excluded.broadcast_address) <= int(network.broadcast_address)
         )
-        if not inside or inner.prefixlen <= whole.prefixlen:
-            errors.invalid(where, part, f"must be a strict subset of `cidr` {text}")
+        if not inside or excluded.prefixlen <= network.prefixlen:
+            errors.invalid(except_path, part, f"must be a strict subset of `cidr` {text}")
 
 
 NETWORK_POLICIES = Resource(

@@ -1,6 +1,6 @@
 """The core group's storage: PersistentVolume and PersistentVolumeClaim.
 
-New ones get a finalizer that keeps them while they are in use; `control.controllers.storage.persistentvolumes` takes it away.
+New objects get a finalizer that protects them while in use. `control.controllers.storage.persistentvolumes` removes it.
 Source: Kubernetes' core defaulting and validation.
 """
 
@@ -25,7 +25,7 @@ from steersman import quantity
 RECLAIM_POLICIES: Final = ("Delete", "Recycle", "Retain")
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
-CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"  # what storageClassName was before 1.6
+CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"  # replaced by storageClassName in Kubernetes 1.6
 _NOT_SOURCES: Final = frozenset(
     (
         "accessModes",
@@ -39,8 +39,7 @@ _NOT_SOURCES: Final = frozenset(
         "volumeMode",
     )
 )
-# Fields that a source cannot do without.
-_SOURCE_NEEDS: Final[Mapping[str, tuple[str, ...]]] = {
+_REQUIRED_SOURCE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "awsElasticBlockStore": ("volumeID",),
     "azureDisk": ("diskName", "diskURI"),
     "azureFile": ("secretName", "shareName"),
@@ -61,7 +60,7 @@ _SOURCE_NEEDS: Final[Mapping[str, tuple[str, ...]]] = {
 
 
 def class_of(document: Mapping[str, Any]) -> str:
-    """The storage class that a volume or claim names; empty: none."""
+    """Return the storage class name of a volume or claim, or "" if it has none."""
     annotations = document["metadata"].get("annotations", {})
     return str(annotations.get(CLASS_ANNOTATION) or document.get("spec", {}).get("storageClassName", ""))
 
@@ -117,17 +116,17 @@ def _validate_capacity(capacity: Mapping[str, Any], errors: ErrorList) -> None:
 
 def _validate_source(kind: str, spec: Mapping[str, Any], errors: ErrorList) -> None:
     source, path = spec[kind], f"spec.{kind}"
-    for name in _SOURCE_NEEDS.get(kind, ()):
+    for name in _REQUIRED_SOURCE_FIELDS.get(kind, ()):
         if not source.get(name):
             errors.required(f"{path}.{name}")
-    place = source.get("path", "")
-    if kind in ("hostPath", "local") and ".." in place.split("/"):
-        errors.invalid(f"{path}.path", place, "must not contain '..'")
-    if kind == "nfs" and place and not place.startswith("/"):
-        errors.invalid(f"{path}.path", place, "must be an absolute path")
+    volume_path = source.get("path", "")
+    if kind in ("hostPath", "local") and ".." in volume_path.split("/"):
+        errors.invalid(f"{path}.path", volume_path, "must not contain '..'")
+    if kind == "nfs" and volume_path and not volume_path.startswith("/"):
+        errors.invalid(f"{path}.path", volume_path, "must be an absolute path")
     if kind == "local" and "nodeAffinity" not in spec:
         errors.required("spec.nodeAffinity", "Local volume requires node affinity")
-    if kind == "hostPath" and place == "/" and spec["persistentVolumeReclaimPolicy"] == "Recycle":
+    if kind == "hostPath" and volume_path == "/" and spec["persistentVolumeReclaimPolicy"] == "Recycle":
         errors.forbidden("spec.persistentVolumeReclaimPolicy", "may not be 'recycle' for a hostPath mount of '/'")
     if kind == "csi" and source.get("driver"):
         errors.format(f"{path}.driver", source["driver"], formats.dns_subdomain(source["driver"].lower()))
@@ -218,7 +217,7 @@ def _default_claim(document: Document) -> None:
     default_claim_spec(spec)
     spec.setdefault("resources", {})
     source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
-    if source and not reference:  # the newer of the two names of one thing is kept equal to the older
+    if source and not reference:  # dataSource and dataSourceRef are kept in sync
         spec["dataSourceRef"] = dict(source)
     elif reference and not source and not reference.get("namespace"):
         group = reference.get("apiGroup") or ""
@@ -232,19 +231,24 @@ def _default_claim(document: Document) -> None:
 def _validate_claim_update(new: Document, old: Document, errors: ErrorList) -> None:
     before, after = old["spec"], copy({"spec": new["spec"]})["spec"]
     bound = old.get("status", {}).get("phase") == "Bound"
-    if not before.get("volumeName") and "storageClassName" not in before:  # a default class that came later
+    # a default class may be assigned retroactively
+    if not before.get("volumeName") and "storageClassName" not in before:
         after.pop("storageClassName", None)
     if not before.get("volumeName") and after.get("volumeName"):  # binding
         after.pop("volumeName")
         if "storageClassName" in after and not before.get("storageClassName"):
             after["storageClassName"] = before.get("storageClassName", after["storageClassName"])
-    requested, had = (spec.get("resources", {}).get("requests", {}).get("storage") for spec in (after, before))
-    if bound and requested != had:
-        floor = old.get("status", {}).get("capacity", {}).get("storage", "0")
-        shrinks = requested is not None and had is not None and quantity.parse(requested) < quantity.parse(had)
-        if shrinks and quantity.parse(requested) <= quantity.parse(floor):
+    requested, old_request = (spec.get("resources", {}).get("requests", {}).get("storage") for spec in (after, before))
+    if bound and requested != old_request:
+        capacity = old.get("status", {}).get("capacity", {}).get("storage", "0")
+        shrinks = (
+            requested is not None
+            and old_request is not None
+            and quantity.parse(requested) < quantity.parse(old_request)
+        )
+        if shrinks and quantity.parse(requested) <= quantity.parse(capacity):
             errors.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity")
-        after.setdefault("resources", {}).setdefault("requests", {})["storage"] = had
+        after.setdefault("resources", {}).setdefault("requests", {})["storage"] = old_request
     if "volumeAttributesClassName" in after:
         before = {**before, "volumeAttributesClassName": after["volumeAttributesClassName"]}
     if after != before:

@@ -1,7 +1,7 @@
 """The core group's ResourceQuota and LimitRange.
 
-What they do to other writes is admission's business (`control.admission.resourcequota`, `limitranger`). Source: Kubernetes'
-core defaulting and validation.
+Admission enforces them (`control.admission.resourcequota`, `limitranger`).
+Source: Kubernetes' core defaulting and validation.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ SCOPES: Final = (
 _COMPUTE_NAMES: Final = frozenset(
     (*COMPUTE, *(f"{kind}.{name}" for kind in ("requests", "limits") for name in COMPUTE), "pods")
 )
-# What each scope's pods can be counted by.
-_SCOPED: Final[Mapping[str, frozenset[str]]] = {
+# The standard resources that a quota with each scope may limit.
+_RESOURCES_BY_SCOPE: Final[Mapping[str, frozenset[str]]] = {
     "BestEffort": frozenset(("pods",)),
     "NotBestEffort": _COMPUTE_NAMES,
     "Terminating": _COMPUTE_NAMES,
@@ -63,8 +63,8 @@ def is_count(name: str) -> bool:
 
 
 def _validate_name(name: str, path: str, errors: ErrorList) -> None:
-    if why := formats.qualified_name(name):
-        errors.invalid(path, name, why)
+    if problem := formats.qualified_name(name):
+        errors.invalid(path, name, problem)
     elif "/" not in name and not (
         name in COUNTED
         or name in _COMPUTE_NAMES
@@ -76,13 +76,13 @@ def _validate_name(name: str, path: str, errors: ErrorList) -> None:
 
 def _validate_amounts(amounts: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     for name, amount in amounts.items():
-        where = keyed(path, name)
-        _validate_name(name, where, errors)
+        item_path = keyed(path, name)
+        _validate_name(name, item_path, errors)
         value = quantity.parse(amount)
         if value < 0:
-            errors.invalid(where, amount, "must be greater than or equal to 0")
+            errors.invalid(item_path, amount, "must be greater than or equal to 0")
         elif is_count(name) and value != value.to_integral_value():
-            errors.invalid(where, amount, "must be an integer")
+            errors.invalid(item_path, amount, "must be an integer")
 
 
 def _default_quota(document: Document) -> None:
@@ -104,17 +104,19 @@ def _validate_scopes(scopes: list[str], hard: Mapping[str, Any], errors: ErrorLi
             errors.invalid("spec.scopes", scopes, f"unsupported scope: use {', '.join(SCOPES)}")
             return
     for scope in scopes:
-        _validate_scoped(scope, scopes, hard, "spec.scopes", errors)
+        _validate_scope_resources(scope, scopes, hard, "spec.scopes", errors)
     for pair in _EXCLUSIVE:
         if set(pair) <= set(scopes):
             errors.invalid("spec.scopes", scopes, f"conflicting scopes: {pair[0]} and {pair[1]}")
 
 
-def _validate_scoped(scope: str, shown: Any, hard: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+def _validate_scope_resources(
+    scope: str, error_value: Any, hard: Mapping[str, Any], path: str, errors: ErrorList
+) -> None:
     for name in hard:
         standard = "/" not in name and not name.startswith(("hugepages-", "requests.hugepages-"))
-        if standard and name not in _SCOPED[scope]:
-            errors.invalid(path, shown, f"unsupported scope applied to resource {name}")
+        if standard and name not in _RESOURCES_BY_SCOPE[scope]:
+            errors.invalid(path, error_value, f"unsupported scope applied to resource {name}")
 
 
 def _validate_term(term: Mapping[str, Any], hard: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -122,7 +124,7 @@ def _validate_term(term: Mapping[str, Any], hard: Mapping[str, Any], path: str, 
     if scope not in SCOPES:
         errors.invalid(f"{path}.scopeName", scope, f"unsupported scope: use {', '.join(SCOPES)}")
         return
-    _validate_scoped(scope, scope, hard, f"{path}.scopeName", errors)
+    _validate_scope_resources(scope, scope, hard, f"{path}.scopeName", errors)
     if scope not in ("PriorityClass", "VolumeAttributesClass") and operator != "Exists":
         errors.invalid(f"{path}.operator", operator, f"must be 'Exists' when scope is {scope}")
     match operator:
@@ -178,7 +180,7 @@ RESOURCE_QUOTAS = Resource(
 
 
 def _default_limits(document: Document) -> None:
-    """A container's default limit is its maximum, its default request its default limit, else its minimum."""
+    """Default a container's `default` to its `max`, and its `defaultRequest` to its `default` or else its `min`."""
     for limit in document.setdefault("spec", {}).setdefault("limits", []):
         if limit.get("type") != "Container":
             continue
@@ -198,15 +200,15 @@ def _default_limits(document: Document) -> None:
 def _validate_limits(document: Document, errors: ErrorList) -> None:
     seen = set()
     for index, limit in enumerate(document["spec"]["limits"]):
-        where, kind = at("spec.limits", index), limit.get("type", "")
+        item_path, kind = at("spec.limits", index), limit.get("type", "")
         if not kind:
-            errors.required(f"{where}.type")
-        elif why := formats.qualified_name(kind):
-            errors.invalid(f"{where}.type", kind, why)
+            errors.required(f"{item_path}.type")
+        elif problem := formats.qualified_name(kind):
+            errors.invalid(f"{item_path}.type", kind, problem)
         if kind in seen:
-            errors.duplicate(f"{where}.type", kind)
+            errors.duplicate(f"{item_path}.type", kind)
         seen.add(kind)
-        _validate_limit(limit, kind, where, errors)
+        _validate_limit(limit, kind, item_path, errors)
 
 
 def _validate_limit(limit: Mapping[str, Any], kind: str, path: str, errors: ErrorList) -> None:
@@ -219,8 +221,8 @@ def _validate_limit(limit: Mapping[str, Any], kind: str, path: str, errors: Erro
         )
     names = sorted({name for part in limit.values() if isinstance(part, dict) for name in part})
     for name in names:
-        if why := formats.qualified_name(name):
-            errors.invalid(keyed(path, name), name, why)
+        if problem := formats.qualified_name(name):
+            errors.invalid(keyed(path, name), name, problem)
         elif "/" not in name and name not in (*STANDARD_RESOURCES, "storage") and not name.startswith("hugepages-"):
             errors.invalid(keyed(path, name), name, "must be a standard limit type or fully qualified")
         _validate_order(limit, name, path, errors)
@@ -245,11 +247,11 @@ def _validate_order(limit: Mapping[str, Any], name: str, path: str, errors: Erro
     ratio = values.get("maxLimitRequestRatio")
     if ratio is None:
         return
-    where = keyed(f"{path}.maxLimitRequestRatio", name)
+    item_path = keyed(f"{path}.maxLimitRequestRatio", name)
     if ratio < 1:
-        errors.invalid(where, limit["maxLimitRequestRatio"][name], "ratio is less than 1")
+        errors.invalid(item_path, limit["maxLimitRequestRatio"][name], "ratio is less than 1")
     elif values.get("min") and "max" in values and ratio > values["max"] / values["min"]:
-        errors.invalid(where, limit["maxLimitRequestRatio"][name], "ratio is greater than max/min")
+        errors.invalid(item_path, limit["maxLimitRequestRatio"][name], "ratio is greater than max/min")
 
 
 LIMIT_RANGES = Resource(

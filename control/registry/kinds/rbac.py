@@ -1,8 +1,8 @@
 """The group rbac.authorization.k8s.io/v1: Role, RoleBinding, ClusterRole, ClusterRoleBinding.
 
-A role is a list of rules, a binding gives one role to subjects and may never be turned to another role (it would hide what was
-granted). Names are path segments, not DNS names: `system:node` is one. Who may write a role that grants more than its writer
-holds is not decided here but by `control.api.authorization.escalation`.
+A role is a list of rules, and a binding grants one role to subjects. A binding's roleRef is immutable, because changing
+it would hide what was granted. Names are path segments rather than DNS names, so `system:node` is valid.
+`control.api.authorization.escalation` prevents users from granting permissions that they do not have.
 """
 
 from __future__ import annotations
@@ -29,20 +29,22 @@ ROLE_KINDS: Final = ("Role", "ClusterRole")
 def validate_rules(rules: Any, path: str, errors: ErrorList, *, namespaced: bool) -> None:
     """Check the rules of a role."""
     for index, rule in enumerate(rules or ()):
-        where = at(path, index)
+        rule_path = at(path, index)
         if not rule.get("verbs"):
-            errors.required(f"{where}.verbs", "verbs must contain at least one value")
+            errors.required(f"{rule_path}.verbs", "verbs must contain at least one value")
         if urls := rule.get("nonResourceURLs"):
             if namespaced:
-                errors.invalid(f"{where}.nonResourceURLs", urls, "namespaced rules cannot apply to non-resource URLs")
+                errors.invalid(
+                    f"{rule_path}.nonResourceURLs", urls, "namespaced rules cannot apply to non-resource URLs"
+                )
             if rule.get("apiGroups") or rule.get("resources") or rule.get("resourceNames"):
                 why = "rules cannot apply to both regular resources and non-resource URLs"
-                errors.invalid(f"{where}.nonResourceURLs", urls, why)
+                errors.invalid(f"{rule_path}.nonResourceURLs", urls, why)
             continue
         if not rule.get("apiGroups"):
-            errors.required(f"{where}.apiGroups", "resource rules must supply at least one api group")
+            errors.required(f"{rule_path}.apiGroups", "resource rules must supply at least one api group")
         if not rule.get("resources"):
-            errors.required(f"{where}.resources", "resource rules must supply at least one resource")
+            errors.required(f"{rule_path}.resources", "resource rules must supply at least one resource")
 
 
 def _validate_role(document: Document, errors: ErrorList) -> None:
@@ -86,7 +88,7 @@ def _validate_role_ref(document: Document, errors: ErrorList, kinds: tuple[str, 
 
 
 def _validate_subject(subject: Mapping[str, Any], path: str, errors: ErrorList, *, namespaced: bool) -> None:
-    """`namespaced`: an account without a namespace is one of the binding's own."""
+    """Validate a subject. In a namespaced binding, a ServiceAccount's namespace defaults to the binding's."""
     name, group, kind = subject.get("name", ""), subject.get("apiGroup", ""), subject.get("kind", "")
     if not name:
         errors.required(f"{path}.name")
@@ -130,17 +132,19 @@ def _role_row(document: Document, _now: dt.datetime) -> list[Any]:
 
 def _binding_row(document: Document, now: dt.datetime) -> list[Any]:
     role = document.get("roleRef", {})
-    named: dict[str, list[str]] = {USER: [], USERS_GROUP: [], SERVICE_ACCOUNT: []}
+    subjects_by_kind: dict[str, list[str]] = {USER: [], USERS_GROUP: [], SERVICE_ACCOUNT: []}
     for subject in document.get("subjects") or ():
         name, kind = subject.get("name", ""), subject.get("kind", "")
-        named.setdefault(kind, []).append(f"{subject.get('namespace', '')}/{name}" if kind == SERVICE_ACCOUNT else name)
+        subjects_by_kind.setdefault(kind, []).append(
+            f"{subject.get('namespace', '')}/{name}" if kind == SERVICE_ACCOUNT else name
+        )
     return [
         document["metadata"]["name"],
         f"{role.get('kind', '')}/{role.get('name', '')}",
         created(document, now),
-        ", ".join(named[USER]),
-        ", ".join(named[USERS_GROUP]),
-        ", ".join(named[SERVICE_ACCOUNT]),
+        ", ".join(subjects_by_kind[USER]),
+        ", ".join(subjects_by_kind[USERS_GROUP]),
+        ", ".join(subjects_by_kind[SERVICE_ACCOUNT]),
     ]
 
 

@@ -1,7 +1,6 @@
 """The core group's older workloads: ReplicationController and PodTemplate.
 
-A ReplicationController's selector is a plain map of labels, where its successor ReplicaSet has a LabelSelector. Left out, it is
-what the template's labels are.
+A ReplicationController's selector is a plain map of labels, not a LabelSelector. It defaults to the template's labels.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ import datetime as dt
 from typing import Any
 
 from control.registry.fielderrors import ErrorList
-from control.registry.kinds.apps import COPIES_COLUMNS, copies_row
+from control.registry.kinds.apps import REPLICA_COLUMNS, replica_row
 from control.registry.kinds.core import NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.validation import validate_template
@@ -65,7 +64,7 @@ def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
 
 
 def _controller_row(document: Document, now: dt.datetime) -> list[Any]:
-    return copies_row(document, {"matchLabels": document["spec"].get("selector", {})}, now)
+    return replica_row(document, {"matchLabels": document["spec"].get("selector", {})}, now)
 
 
 REPLICATION_CONTROLLERS = Resource(
@@ -82,7 +81,7 @@ REPLICATION_CONTROLLERS = Resource(
     warn=of_template("spec", "template"),
     validate_status=_validate_status,
     initial_status=lambda _: {"replicas": 0},
-    columns=COPIES_COLUMNS,
+    columns=REPLICA_COLUMNS,
     row=_controller_row,
     selectable={"status.replicas": "0"},
     has_generation=True,

@@ -15,9 +15,9 @@ from control.registry.metadata import validate_labels
 from control.registry.resources import Column, Document, Resource
 from control.registry.tables import created
 
-USER_PRIORITY_MAX: Final = 1_000_000_000  # what is above is the system's
+USER_PRIORITY_MAX: Final = 1_000_000_000  # higher values are reserved for the system classes
 SYSTEM_PREFIX: Final = "system-"
-# The classes that every cluster has: their values, and what they are for.
+# The value and description of each built-in PriorityClass.
 SYSTEM_CLASSES: Final[dict[str, tuple[int, str]]] = {
     "system-cluster-critical": (
         2_000_000_000,
@@ -38,8 +38,8 @@ def _default_priority(document: Document) -> None:
 def _validate_priority(document: Document, errors: ErrorList) -> None:
     name, value = document["metadata"].get("name", ""), document["value"]
     if name.startswith(SYSTEM_PREFIX):
-        known = SYSTEM_CLASSES.get(name)
-        if known is None or known[0] != value or document.get("globalDefault"):
+        system_class = SYSTEM_CLASSES.get(name)
+        if system_class is None or system_class[0] != value or document.get("globalDefault"):
             errors.forbidden(
                 "metadata.name",
                 "priority class names with 'system-' prefix are reserved for system use only",

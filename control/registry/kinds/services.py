@@ -1,4 +1,4 @@
-"""The Service: defaults, rules, and what stays when it changes.
+"""Defaulting, validation, update rules and table columns of a Service.
 
 Addresses are not chosen here: the API allocates them in the transaction that stores the Service
 (`control.api.writes.allocation`).
@@ -61,7 +61,7 @@ def default(document: dict[str, Any]) -> None:
             port["targetPort"] = port.get("port", 0)
     if spec["type"] != "ExternalName":
         spec.setdefault("internalTrafficPolicy", "Cluster")
-    if _is_reached_from_outside(spec) and not spec.get("externalTrafficPolicy"):
+    if _is_externally_accessible(spec) and not spec.get("externalTrafficPolicy"):
         spec["externalTrafficPolicy"] = "Cluster"
     if spec["type"] == "LoadBalancer":
         spec.setdefault("allocateLoadBalancerNodePorts", True)
@@ -72,29 +72,31 @@ def default(document: dict[str, Any]) -> None:
                 ingress.setdefault("ipMode", "VIP")
 
 
-def carry(new: dict[str, Any], old: Mapping[str, Any]) -> None:
+def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
     """Keep the addresses and ports that were allocated, where the update leaves them out."""
-    spec, before = new["spec"], old["spec"]
-    if spec["type"] not in EXTERNAL_TYPES and before["type"] in EXTERNAL_TYPES:
-        _drop_outside(spec, before)
+    spec, old_spec = new["spec"], old["spec"]
+    if spec["type"] not in EXTERNAL_TYPES and old_spec["type"] in EXTERNAL_TYPES:
+        _drop_external_fields(spec, old_spec)
     if spec["type"] == "ExternalName":
-        if before["type"] != "ExternalName":  # its address is released
+        if old_spec["type"] != "ExternalName":  # its address is released
             for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
-                if spec.get(name) == before.get(name):
+                if spec.get(name) == old_spec.get(name):
                     spec.pop(name, None)
         return
-    if before["type"] != "ExternalName":
+    if old_spec["type"] != "ExternalName":
         for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
-            if not spec.get(name) and before.get(name):
-                spec[name] = before[name]
+            if not spec.get(name) and old_spec.get(name):
+                spec[name] = old_spec[name]
     if spec["type"] in EXTERNAL_TYPES:
-        taken = {(port.get("port"), port.get("protocol")): port.get("nodePort") for port in before.get("ports", ())}
+        old_node_ports = {
+            (port.get("port"), port.get("protocol")): port.get("nodePort") for port in old_spec.get("ports", ())
+        }
         for port in spec.get("ports", ()):
-            node_port = taken.get((port.get("port"), port.get("protocol")))
+            node_port = old_node_ports.get((port.get("port"), port.get("protocol")))
             if node_port and not port.get("nodePort"):
                 port["nodePort"] = node_port
-    if has_health_check(before):
-        port = before.get("healthCheckNodePort")
+    if has_health_check(old_spec):
+        port = old_spec.get("healthCheckNodePort")
         if has_health_check(spec):
             if port and not spec.get("healthCheckNodePort"):
                 spec["healthCheckNodePort"] = port
@@ -103,22 +105,22 @@ def carry(new: dict[str, Any], old: Mapping[str, Any]) -> None:
 
 
 def has_health_check(spec: Mapping[str, Any]) -> bool:
-    """Whether nodes report to load balancers if they have endpoints of this Service."""
+    """Whether a Service needs a healthCheckNodePort, on which nodes report whether they have local endpoints."""
     return spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"
 
 
-def _drop_outside(spec: dict[str, Any], before: Mapping[str, Any]) -> None:
+def _drop_external_fields(spec: dict[str, Any], old_spec: Mapping[str, Any]) -> None:
     """Drop the fields that only externally reachable Services have, unless the update sets new values for them."""
     for name in ("externalTrafficPolicy", "allocateLoadBalancerNodePorts", "healthCheckNodePort", "loadBalancerClass"):
-        if name in spec and spec[name] == before.get(name):
+        if name in spec and spec[name] == old_spec.get(name):
             del spec[name]
-    held = {port.get("nodePort") for port in before.get("ports", ())}
+    old_node_ports = {port.get("nodePort") for port in old_spec.get("ports", ())}
     for port in spec.get("ports", ()):
-        if port.get("nodePort") in held:
+        if port.get("nodePort") in old_node_ports:
             port.pop("nodePort", None)
 
 
-def _is_reached_from_outside(spec: Mapping[str, Any]) -> bool:
+def _is_externally_accessible(spec: Mapping[str, Any]) -> bool:
     return spec["type"] in EXTERNAL_TYPES or (spec["type"] == "ClusterIP" and bool(spec.get("externalIPs")))
 
 
@@ -126,8 +128,8 @@ def validate(document: Mapping[str, Any], errors: ErrorList) -> None:
     spec, annotations = document["spec"], document["metadata"].get("annotations", {})
     mode, hints = annotations.get(TOPOLOGY_MODE), annotations.get(TOPOLOGY_HINTS)
     if None not in (mode, hints) and mode != hints:
-        why = f"must match annotations[{TOPOLOGY_HINTS}] when both are specified"
-        errors.invalid(keyed("metadata.annotations", TOPOLOGY_MODE), mode, why)
+        detail = f"must match annotations[{TOPOLOGY_HINTS}] when both are specified"
+        errors.invalid(keyed("metadata.annotations", TOPOLOGY_MODE), mode, detail)
     errors.one_of("spec.type", spec["type"], TYPES)
     errors.one_of("spec.sessionAffinity", spec["sessionAffinity"], ("ClientIP", "None"))
     seconds = spec.get("sessionAffinityConfig", {}).get("clientIP", {}).get("timeoutSeconds")
@@ -142,9 +144,9 @@ def validate(document: Mapping[str, Any], errors: ErrorList) -> None:
         _validate_external_name(spec, errors)
     else:
         _validate_addresses(spec, errors)
-    for index, outside in enumerate(spec.get("externalIPs", ())):
-        fault = formats.ip_address(outside) or formats.endpoint_ip(outside)
-        errors.format(at("spec.externalIPs", index), outside, fault)
+    for index, external_ip in enumerate(spec.get("externalIPs", ())):
+        problem = formats.ip_address(external_ip) or formats.endpoint_ip(external_ip)
+        errors.format(at("spec.externalIPs", index), external_ip, problem)
     _validate_ports(spec, errors)
     _validate_balancer(spec, annotations, errors)
     if "internalTrafficPolicy" in spec:
@@ -152,34 +154,39 @@ def validate(document: Mapping[str, Any], errors: ErrorList) -> None:
     if "trafficDistribution" in spec:
         errors.one_of("spec.trafficDistribution", spec["trafficDistribution"], DISTRIBUTIONS)
     policy = spec.get("externalTrafficPolicy")
-    if _is_reached_from_outside(spec):
+    if _is_externally_accessible(spec):
         errors.one_of("spec.externalTrafficPolicy", policy, POLICIES)
     elif policy:
         errors.invalid("spec.externalTrafficPolicy", policy, "may only be set for externally-accessible services")
 
 
 def _validate_balancer(spec: Mapping[str, Any], annotations: Mapping[str, str], errors: ErrorList) -> None:
-    """Check what only services behind a load balancer have."""
-    outside, ranges = spec["type"] == "LoadBalancer", "spec.LoadBalancerSourceRanges"  # Kubernetes' spelling
-    given = [(at(ranges, index), text) for index, text in enumerate(spec.get("loadBalancerSourceRanges", ()))]
-    if not given and SOURCE_RANGES in annotations:
-        ranges = keyed("metadata.annotations", SOURCE_RANGES)
-        given = [(ranges, text) for text in annotations[SOURCE_RANGES].split(",") if text.strip()]
-    for where, text in given:
-        errors.format(where, text, formats.cidr(text.strip()))
-    if not outside:
-        for name, there in (
-            (ranges, bool(given)),
+    """Validate the fields that only LoadBalancer Services may set."""
+    is_load_balancer, ranges_path = (
+        spec["type"] == "LoadBalancer",
+        "spec.LoadBalancerSourceRanges",
+    )  # Kubernetes' spelling
+    source_ranges = [
+        (at(ranges_path, index), text) for index, text in enumerate(spec.get("loadBalancerSourceRanges", ()))
+    ]
+    if not source_ranges and SOURCE_RANGES in annotations:
+        ranges_path = keyed("metadata.annotations", SOURCE_RANGES)
+        source_ranges = [(ranges_path, text) for text in annotations[SOURCE_RANGES].split(",") if text.strip()]
+    for range_path, text in source_ranges:
+        errors.format(range_path, text, formats.cidr(text.strip()))
+    if not is_load_balancer:
+        for name, is_set in (
+            (ranges_path, bool(source_ranges)),
             ("spec.loadBalancerClass", "loadBalancerClass" in spec),
             ("spec.allocateLoadBalancerNodePorts", "allocateLoadBalancerNodePorts" in spec),
         ):
-            if there:
+            if is_set:
                 errors.forbidden(name, "may only be used when `type` is 'LoadBalancer'")
     elif "loadBalancerClass" in spec:
         name = spec["loadBalancerClass"]
         errors.format("spec.loadBalancerClass", name, formats.qualified_name(name))
     port = spec.get("healthCheckNodePort", 0)
-    if port and not (outside and spec.get("externalTrafficPolicy") == "Local"):
+    if port and not (is_load_balancer and spec.get("externalTrafficPolicy") == "Local"):
         errors.invalid(
             "spec.healthCheckNodePort",
             port,
@@ -220,20 +227,20 @@ def _validate_addresses(spec: Mapping[str, Any], errors: ErrorList) -> None:
         if len(addresses) > 1:
             errors.invalid("spec.clusterIPs", addresses, "'None' must be the first and only value")
         return
-    faults = [(index, text, formats.ip_address(text)) for index, text in enumerate(addresses)]
-    for index, text, why in faults:
-        errors.format(at("spec.clusterIPs", index), text, why)
+    checked = [(index, text, formats.ip_address(text)) for index, text in enumerate(addresses)]
+    for index, text, problem in checked:
+        errors.format(at("spec.clusterIPs", index), text, problem)
     if len(addresses) > len(("IPv4", "IPv6")):
         errors.invalid("spec.clusterIPs", addresses, "may only hold up to 2 values")
-    if any(why for _, _, why in faults):
+    if any(problem for _, _, problem in checked):
         return
-    found = [f"IPv{ipaddress.ip_address(text).version}" for text in addresses]
-    if len(set(found)) < len(found):
+    actual_families = [f"IPv{ipaddress.ip_address(text).version}" for text in addresses]
+    if len(set(actual_families)) < len(actual_families):
         errors.invalid("spec.clusterIPs", addresses, "may specify no more than one IP for each IP family")
-    for index, (family, wanted) in enumerate(zip(found, families, strict=False)):
-        if family != wanted:
-            why = f"expected an {wanted} value as indicated by `ipFamilies[{index}]`"
-            errors.invalid(at("spec.clusterIPs", index), addresses[index], why)
+    for index, (family, declared) in enumerate(zip(actual_families, families, strict=False)):
+        if family != declared:
+            problem = f"expected an {declared} value as indicated by `ipFamilies[{index}]`"
+            errors.invalid(at("spec.clusterIPs", index), addresses[index], problem)
 
 
 def _validate_ports(spec: Mapping[str, Any], errors: ErrorList) -> None:
@@ -242,69 +249,69 @@ def _validate_ports(spec: Mapping[str, Any], errors: ErrorList) -> None:
         errors.required("spec.ports")
     names, numbers, node_ports = set(), set(), set()
     for index, port in enumerate(ports):
-        where = at("spec.ports", index)
+        port_path = at("spec.ports", index)
         name, number, protocol = port.get("name", ""), port.get("port", 0), port["protocol"]
         if name:
-            errors.format(f"{where}.name", name, formats.dns_label(name))
+            errors.format(f"{port_path}.name", name, formats.dns_label(name))
             if name in names:
-                errors.duplicate(f"{where}.name", name)
+                errors.duplicate(f"{port_path}.name", name)
             names.add(name)
         elif len(ports) > 1:
-            errors.required(f"{where}.name")
-        errors.format(f"{where}.port", number, formats.port_number(number))
-        errors.one_of(f"{where}.protocol", protocol, PROTOCOLS)
-        validate_port_or_name(port["targetPort"], f"{where}.targetPort", errors)
+            errors.required(f"{port_path}.name")
+        errors.format(f"{port_path}.port", number, formats.port_number(number))
+        errors.one_of(f"{port_path}.protocol", protocol, PROTOCOLS)
+        validate_port_or_name(port["targetPort"], f"{port_path}.targetPort", errors)
         if "appProtocol" in port:
-            errors.format(f"{where}.appProtocol", port["appProtocol"], formats.qualified_name(port["appProtocol"]))
+            errors.format(f"{port_path}.appProtocol", port["appProtocol"], formats.qualified_name(port["appProtocol"]))
         if (protocol, number) in numbers:
-            errors.duplicate(where, {"port": number, "protocol": protocol})
+            errors.duplicate(port_path, {"port": number, "protocol": protocol})
         numbers.add((protocol, number))
         node_port = port.get("nodePort", 0)
         if node_port:
             if spec["type"] == "ClusterIP":
-                errors.forbidden(f"{where}.nodePort", "may not be used when `type` is 'ClusterIP'")
+                errors.forbidden(f"{port_path}.nodePort", "may not be used when `type` is 'ClusterIP'")
             if (protocol, node_port) in node_ports:
-                errors.duplicate(f"{where}.nodePort", node_port)
+                errors.duplicate(f"{port_path}.nodePort", node_port)
             node_ports.add((protocol, node_port))
 
 
 def validate_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    before, after = old["spec"], new["spec"]
-    address = before.get("clusterIP")
+    old_spec, new_spec = old["spec"], new["spec"]
+    address = old_spec.get("clusterIP")
     if (
         address
-        and after["type"] != "ExternalName"
-        and before["type"] != "ExternalName"
-        and after.get("clusterIP") != address
+        and new_spec["type"] != "ExternalName"
+        and old_spec["type"] != "ExternalName"
+        and new_spec.get("clusterIP") != address
     ):
-        errors.invalid("spec.clusterIPs[0]", after.get("clusterIP"), "may not change once set")
-    if before["type"] == after["type"] == "LoadBalancer":
-        errors.immutable("spec.loadBalancerClass", after.get("loadBalancerClass"), before.get("loadBalancerClass"))
-    if has_health_check(before) and has_health_check(after) and before.get("healthCheckNodePort"):
-        errors.immutable("spec.healthCheckNodePort", after["healthCheckNodePort"], before["healthCheckNodePort"])
+        errors.invalid("spec.clusterIPs[0]", new_spec.get("clusterIP"), "may not change once set")
+    if old_spec["type"] == new_spec["type"] == "LoadBalancer":
+        errors.immutable("spec.loadBalancerClass", new_spec.get("loadBalancerClass"), old_spec.get("loadBalancerClass"))
+    if has_health_check(old_spec) and has_health_check(new_spec) and old_spec.get("healthCheckNodePort"):
+        errors.immutable("spec.healthCheckNodePort", new_spec["healthCheckNodePort"], old_spec["healthCheckNodePort"])
 
 
 def ports_text(ports: Any) -> str:
-    """The ports as the column shows them: 80/TCP,443:30443/TCP."""
-    shown = [
+    """Format the PORT(S) column: 80/TCP,443:30443/TCP."""
+    formatted = [
         f"{port['port']}:{port['nodePort']}/{port['protocol']}"
         if port.get("nodePort")
         else f"{port['port']}/{port['protocol']}"
         for port in ports
     ]
-    return ",".join(shown) or NONE
+    return ",".join(formatted) or NONE
 
 
 def external_text(document: Mapping[str, Any]) -> str:
-    """The addresses outside the cluster."""
+    """Format the EXTERNAL-IP column."""
     spec = document["spec"]
     match spec["type"]:
         case "ExternalName":
             return str(spec.get("externalName", NONE))
         case "LoadBalancer":
             ingress = document.get("status", {}).get("loadBalancer", {}).get("ingress", ())
-            found = [entry.get("ip") or entry.get("hostname", "") for entry in ingress]
-            return ",".join([*found, *spec.get("externalIPs", ())]) or "<pending>"
+            addresses = [entry.get("ip") or entry.get("hostname", "") for entry in ingress]
+            return ",".join([*addresses, *spec.get("externalIPs", ())]) or "<pending>"
     return ",".join(spec.get("externalIPs", ())) or NONE
 
 
@@ -322,29 +329,29 @@ def row(document: dict[str, Any], now: dt.datetime) -> list[Any]:
 
 
 def warn(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
-    """Warnings about fields that have no effect or are deprecated, with Kubernetes' messages."""
-    spec, found = document["spec"], []
-    outside = spec.get("type") == "ExternalName"
+    """Return Kubernetes' warnings for fields that have no effect or are deprecated."""
+    spec, warnings = document["spec"], []
+    is_external_name = spec.get("type") == "ExternalName"
     headless = spec.get("type", "ClusterIP") == "ClusterIP" and spec.get("clusterIP") == "None"
     if "service.kubernetes.io/topology-aware-hints" in document["metadata"].get("annotations", ()):
-        found.append(
+        warnings.append(
             "annotation service.kubernetes.io/topology-aware-hints is deprecated, "
             "please use service.kubernetes.io/topology-mode instead"
         )
     if headless:
-        found += [
+        warnings += [
             f"spec.{name} is ignored for headless services"
             for name in ("loadBalancerIP", "externalIPs")
             if spec.get(name)
         ]
         if spec.get("sessionAffinity", "None") != "None":
-            found.append("spec.SessionAffinity is ignored for headless services")
-    elif outside and spec.get("externalIPs"):
-        found.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
+            warnings.append("spec.SessionAffinity is ignored for headless services")
+    elif is_external_name and spec.get("externalIPs"):
+        warnings.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
     elif spec.get("externalIPs"):
-        found.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
-    if not outside and spec.get("externalName"):
-        found.append('spec.externalName is ignored when spec.type is not "ExternalName"')
+        warnings.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
+    if not is_external_name and spec.get("externalName"):
+        warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
     if spec.get("trafficDistribution") == "PreferClose":
-        found.append('spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"')
-    return found
+        warnings.append('spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"')
+    return warnings

@@ -13,7 +13,7 @@ from typing import Any, Final
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.apps import (
-    HISTORY,
+    DEFAULT_HISTORY_LIMIT,
     TEMPLATE_COLUMNS,
     immutable_selector,
     is_zero,
@@ -32,7 +32,7 @@ from steersman import quantity
 # --- StatefulSet ----------------------------------------------------------------------------------------------------
 
 RETENTION: Final = ("Retain", "Delete")
-CHANGEABLE: Final = (  # of a StatefulSet's spec
+MUTABLE_FIELDS: Final = (  # of a StatefulSet's spec
     "replicas",
     "ordinals",
     "template",
@@ -58,7 +58,7 @@ def _default_stateful_set(document: Document) -> None:
         if not retention.get(name):
             retention[name] = "Retain"
     spec.setdefault("replicas", 1)
-    spec.setdefault("revisionHistoryLimit", HISTORY)
+    spec.setdefault("revisionHistoryLimit", DEFAULT_HISTORY_LIMIT)
     default_template(spec.setdefault("template", {}))
     for claim in spec.get("volumeClaimTemplates", ()):
         claim.setdefault("apiVersion", "v1")
@@ -97,10 +97,10 @@ def _validate_stateful_set(document: Document, errors: ErrorList) -> None:
     if not document["metadata"].get("resourceVersion"):
         # Only at creation: claim templates cannot be corrected later, and must not block other changes.
         for index, claim in enumerate(spec.get("volumeClaimTemplates", ())):
-            where = at("spec.volumeClaimTemplates", index)
+            claim_path = at("spec.volumeClaimTemplates", index)
             if not claim.get("metadata", {}).get("name"):
-                errors.required(f"{where}.metadata.name")
-            validate_claim_spec(claim["spec"], f"{where}.spec", errors)
+                errors.required(f"{claim_path}.metadata.name")
+            validate_claim_spec(claim["spec"], f"{claim_path}.spec", errors)
 
 
 def _validate_pod_names(name: str, spec: Mapping[str, Any], errors: ErrorList) -> None:
@@ -121,31 +121,31 @@ def _validate_unavailable(rolling: Mapping[str, Any], errors: ErrorList) -> None
 
 
 def _validate_stateful_set_update(new: Document, old: Document, errors: ErrorList) -> None:
-    before, after = ({k: v for k, v in one["spec"].items() if k not in CHANGEABLE} for one in (old, new))
+    before, after = ({k: v for k, v in document["spec"].items() if k not in MUTABLE_FIELDS} for document in (old, new))
     if "volumeClaimTemplates" in after:
         templates = before.get("volumeClaimTemplates", ())
         after["volumeClaimTemplates"] = [
-            _with_size_of(*pair) for pair in zip_longest(after["volumeClaimTemplates"], templates)
+            _without_expansion(*pair) for pair in zip_longest(after["volumeClaimTemplates"], templates)
         ]
     changed = sorted(name for name in {*before, *after} if before.get(name) != after.get(name))
     if changed:
         errors.forbidden(
             "spec",
-            f"{', '.join(changed)} may not change: only {', '.join(map(repr, CHANGEABLE[:-1]))} and "
-            f"{CHANGEABLE[-1]!r} may",
+            f"{', '.join(changed)} may not change: only {', '.join(map(repr, MUTABLE_FIELDS[:-1]))} and "
+            f"{MUTABLE_FIELDS[-1]!r} may",
         )
 
 
-def _with_size_of(claim: Document | None, old: Document | None) -> Document | None:
-    """A claim template with the size that it had, if it has grown: existing claims grow with it."""
+def _without_expansion(claim: Document | None, old: Document | None) -> Document | None:
+    """Reset a claim template's size to its old value if it has grown, so that an expansion passes validation."""
     if claim is None or old is None:
         return claim
-    sizes = [one["spec"].get("resources", {}).get("requests", {}).get("storage") for one in (claim, old)]
+    sizes = [template["spec"].get("resources", {}).get("requests", {}).get("storage") for template in (claim, old)]
     if None in sizes or quantity.parse(sizes[0]) <= quantity.parse(sizes[1]):
         return claim
     resources = claim["spec"]["resources"]
-    kept = {**resources, "requests": {**resources["requests"], "storage": sizes[1]}}
-    return {**claim, "spec": {**claim["spec"], "resources": kept}}
+    old_size = {**resources, "requests": {**resources["requests"], "storage": sizes[1]}}
+    return {**claim, "spec": {**claim["spec"], "resources": old_size}}
 
 
 def _stateful_set_row(document: Document, now: dt.datetime) -> list[Any]:
@@ -196,7 +196,7 @@ def _default_daemon_set(document: Document) -> None:
         rolling = strategy.setdefault("rollingUpdate", {})
         rolling.setdefault("maxUnavailable", 1)
         rolling.setdefault("maxSurge", 0)
-    spec.setdefault("revisionHistoryLimit", HISTORY)
+    spec.setdefault("revisionHistoryLimit", DEFAULT_HISTORY_LIMIT)
     default_template(spec.setdefault("template", {}))
 
 
@@ -204,8 +204,8 @@ def _prepare_daemon_set(document: Document) -> None:
     document["metadata"].setdefault("annotations", {}).setdefault(TEMPLATE_GENERATION, "1")
 
 
-def _carry_daemon_set(new: Document, old: Document) -> None:
-    """The annotation counts templates; Kubernetes' first API did so, and its clients may still look."""
+def _update_template_generation(new: Document, old: Document) -> None:
+    """Increment the deprecated template generation annotation if the template changed. Old clients may read it."""
     before = old["metadata"].get("annotations", {}).get(TEMPLATE_GENERATION, "1")
     count = int(before) if before.isdecimal() else 1
     if new["spec"]["template"] != old["spec"]["template"]:
@@ -270,7 +270,7 @@ DAEMON_SETS = Resource(
     subresources=("status",),
     default=_default_daemon_set,
     prepare_for_create=_prepare_daemon_set,
-    prepare_for_update=_carry_daemon_set,
+    prepare_for_update=_update_template_generation,
     validate=_validate_daemon_set,
     warn=of_template("spec", "template", named=False),
     validate_update=immutable_selector,
@@ -311,12 +311,12 @@ def _validate_revision_update(new: Document, old: Document, errors: ErrorList) -
 
 def _revision_row(document: Document, now: dt.datetime) -> list[Any]:
     owners = document["metadata"].get("ownerReferences", ())
-    owner = next((one for one in owners if one.get("controller")), None)
-    shown = NONE
+    owner = next((reference for reference in owners if reference.get("controller")), None)
+    controller = NONE
     if owner is not None:
         group = owner["apiVersion"].rpartition("/")[0]
-        shown = f"{owner['kind'].lower()}{f'.{group}' if group else ''}/{owner['name']}"
-    return [document["metadata"]["name"], shown, document.get("revision", 0), created(document, now)]
+        controller = f"{owner['kind'].lower()}{f'.{group}' if group else ''}/{owner['name']}"
+    return [document["metadata"]["name"], controller, document.get("revision", 0), created(document, now)]
 
 
 def _default_revision(document: Document) -> None:

@@ -22,7 +22,7 @@ DEFAULT_CLASS_BETA: Final = "storageclass.beta.kubernetes.io/is-default-class"
 
 
 def is_default(document: Mapping[str, Any]) -> bool:
-    """Whether claims that name no class are of this one."""
+    """Whether this StorageClass is marked as the default."""
     annotations = document["metadata"].get("annotations", {})
     return "true" in (annotations.get(DEFAULT_CLASS), annotations.get(DEFAULT_CLASS_BETA))
 
@@ -61,15 +61,15 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
     errors.one_of("reclaimPolicy", document["reclaimPolicy"], ("Delete", "Retain"))
     errors.one_of("volumeBindingMode", document["volumeBindingMode"], ("Immediate", "WaitForFirstConsumer"))
     for index, term in enumerate(document.get("allowedTopologies", ())):
-        for number, requirement in enumerate(term.get("matchLabelExpressions", ())):
-            where = at(f"{at('allowedTopologies', index)}.matchLabelExpressions", number)
+        for position, requirement in enumerate(term.get("matchLabelExpressions", ())):
+            requirement_path = at(f"{at('allowedTopologies', index)}.matchLabelExpressions", position)
             key, values = requirement.get("key", ""), requirement.get("values", ())
-            errors.format(f"{where}.key", key, formats.qualified_name(key))
+            errors.format(f"{requirement_path}.key", key, formats.qualified_name(key))
             if not values:
-                errors.required(f"{where}.values")
-            for place, value in enumerate(values):
-                if value in values[:place]:
-                    errors.duplicate(at(f"{where}.values", place), value)
+                errors.required(f"{requirement_path}.values")
+            for value_index, value in enumerate(values):
+                if value in values[:value_index]:
+                    errors.duplicate(at(f"{requirement_path}.values", value_index), value)
 
 
 def _validate_class_update(new: Document, old: Document, errors: ErrorList) -> None:
