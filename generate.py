@@ -1,27 +1,13 @@
-"""Generate what Steersman needs when it is built: the stubs of all protocols and Kubernetes' schemas.
-
-The schemas are those of one Kubernetes version, taken from the build-time dependency `kubernetes-validate`
-(108 MB installed) so that it is never needed at run time.
-"""
+"""Generate the SDK's files, the servers' gRPC stubs, and the servers' copy of Kubernetes' schemas during a build."""
 
 from __future__ import annotations
 
 import gzip
-import importlib.resources
-import importlib.util
+import runpy
 from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
-
-KUBERNETES_VERSION = "v1.37.0"
-
-
-def extract_schemas(out: Path) -> None:
-    """Write Kubernetes' JSON schema definitions, gzip-compressed, to `out`."""
-    package = importlib.resources.files("kubernetes_validate")
-    source = package / "kubernetes-json-schema" / f"{KUBERNETES_VERSION}-local" / "_definitions.json"
-    out.write_bytes(gzip.compress(source.read_bytes(), mtime=0))
 
 
 class GeneratedBuildHook(BuildHookInterface[Any]):
@@ -29,13 +15,10 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         root = Path(self.root)
-        spec = importlib.util.spec_from_file_location("sdk_generate", root / "sdk" / "generate.py")
-        assert spec is not None
-        assert spec.loader is not None
-        sdk = importlib.util.module_from_spec(spec)
-        spec.loader.exec_module(sdk)
-        for package, out in {"steersman": root / "sdk", "control": root, "node": root}.items():
-            sdk.generate(root / "proto", f"{package}/**/*.proto", out)
-        extract_schemas(root / "control" / "registry" / "schemas.json.gz")
-        if self.target_name == "wheel" and version == "standard":  # an editable installation has it where it is
+        sdk = runpy.run_path(str(root / "sdk" / "generate.py"))
+        sdk["generate_sdk"](root / "proto", root / "sdk")
+        for package in ("control", "node"):
+            sdk["generate"](root / "proto", f"{package}/**/*.proto", root)
+        (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(sdk["schemas"](), mtime=0))
+        if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place
             build_data["force_include"]["steersman_servers.py"] = "steersman_servers/__init__.py"

@@ -34,6 +34,7 @@ INPUTS: Final = (
     "sdk/pyproject.toml",
     "generate.py",
     "sdk/generate.py",
+    "sdk/generate_models.py",
     "scripts/setup_venv.py",
 )
 PIP_SECTIONS: Final = ("global", "install", ":env:")  # later ones take precedence

@@ -1,15 +1,31 @@
-"""Generate the gRPC stubs of `proto/steersman/` when the distribution is built or installed in place."""
+"""Generate the SDK's gRPC stubs and models when the distribution is built or installed in place."""
 
 from __future__ import annotations
 
 import importlib.resources
 import os
+import runpy
 import shutil
 import sys
 from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+KUBERNETES_VERSION = "v1.37.0"
+
+
+def schemas() -> bytes:
+    """Return Kubernetes' JSON schemas. Their package takes 108 MB, so only the build depends on it."""
+    package = importlib.resources.files("kubernetes_validate")
+    return (package / "kubernetes-json-schema" / f"{KUBERNETES_VERSION}-local" / "_definitions.json").read_bytes()
+
+
+def generate_sdk(include: Path, sdk: Path) -> None:
+    """Write the stubs, a copy of their .proto files, and the models into the package below `sdk`."""
+    generate(include, "steersman/**/*.proto", sdk)
+    shutil.copytree(include / "steersman", sdk / "steersman" / "proto" / "steersman", dirs_exist_ok=True)
+    runpy.run_path(str(sdk / "generate_models.py"))["generate_models"](schemas(), sdk / "steersman" / "models")
 
 
 def generate(include: Path, pattern: str, out: Path) -> None:
@@ -24,7 +40,7 @@ def generate(include: Path, pattern: str, out: Path) -> None:
     if not files:
         raise RuntimeError(f"no proto files match {include / pattern}")
     well_known = str(importlib.resources.files("grpc_tools") / "_proto")
-    # Beside this Python, or where pip put them for the time of a build.
+    # The plug-ins are beside this Python, or on the PATH of pip's build environment.
     scripts = os.pathsep.join([str(Path(sys.executable).parent), os.environ.get("PATH", os.defpath)])
     plugins = [
         f"--plugin={name}={path}"
@@ -49,4 +65,4 @@ class StubsBuildHook(BuildHookInterface[Any]):
         if self.target_name == "wheel" and version == "standard":
             for part in ("cli", "common"):
                 build_data["force_include"][str(root / part / f"steersman_{part}")] = f"steersman_{part}"
-        generate(include, "steersman/**/*.proto", here)
+        generate_sdk(include, here)

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from steersman.goyaml import documents, number
+from steersman.models import Resource
 from steersman.texts import decoded
 from steersman.types import KubeObject
 from steersman.yamlfaults import YamlTextError, place
@@ -19,7 +20,7 @@ _SPACE: Final = re.compile(r"[ \t\r\n]*")
 _SURROGATE: Final = re.compile(r"\\u[dD][89a-fA-F]")
 
 
-def manifests(source: str | bytes | Document | Iterable[Any]) -> list[Document]:
+def manifests(source: str | bytes | Document | KubeObject | Resource | Iterable[Any]) -> list[Document]:
     """Split a manifest into its objects. It may be YAML or JSON text, one document, a List or a sequence of
     documents.
 
@@ -28,9 +29,14 @@ def manifests(source: str | bytes | Document | Iterable[Any]) -> list[Document]:
     """
     if isinstance(source, str | bytes):
         return flattened(parsed_text(decoded(source) if isinstance(source, bytes) else source))
-    if isinstance(source, dict):
-        return flattened([source])
-    return flattened(item.to_dict() if isinstance(item, KubeObject) else item for item in source)
+    items = [source] if isinstance(source, dict | KubeObject | Resource) else source
+    return flattened(_manifest_of(item) if isinstance(item, KubeObject | Resource) else item for item in items)
+
+
+def _manifest_of(obj: KubeObject | Resource) -> Document:
+    document = obj.to_dict()
+    document.get("metadata", {}).pop("managedFields", None)  # server-side apply rejects them
+    return document
 
 
 def parsed_text(text: str, repeated: list[str] | None = None) -> list[Any]:

@@ -19,6 +19,7 @@ EVERYTHING = (
     "installer/requirements.lock",
     "generate.py",
     "sdk/generate.py",
+    "sdk/generate_models.py",
     "scripts/setup",
     "scripts/setup_venv.py",
     "tests/conftest.py",

@@ -293,6 +293,9 @@ steersman.v1.EncryptionStatusResponse.done: 3 bool
 steersman.v1.EncryptionStatusResponse.droppable: 4 repeated string
 steersman.v1.EncryptionStatusResponse.members: 1 repeated steersman.v1.MemberEncryption
 steersman.v1.EncryptionStatusResponse.requested: 2 int64
+steersman.v1.ErrorTrailer.Detail.status: 2 steersman.v1.Status
+steersman.v1.ErrorTrailer.Detail.type_url: 1 string
+steersman.v1.ErrorTrailer.details: 3 repeated steersman.v1.ErrorTrailer.Detail
 steersman.v1.EtcdMember.address: 3 string
 steersman.v1.EtcdMember.db_in_use: 9 int64
 steersman.v1.EtcdMember.db_size: 8 int64

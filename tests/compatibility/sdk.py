@@ -1,6 +1,7 @@
 """What programs import: the modules of `steersman` with their functions, classes and constants, each as it is called.
 
 `steersman.cli` is left out: its commands are promised, its functions are not. `steersman.v1` is gRPC's (`protocol`).
+The generated models follow Kubernetes' stable API versions, and are not recorded.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ REMEDY = (
     "keep the old name beside the new one: `steersman.deprecation` makes it work on, with a DeprecationWarning; "
     "new parameters and fields come after the old ones and have a default"
 )
-OTHERS = ("steersman.cli", "steersman.v1")
+OTHERS = ("steersman.cli", "steersman.v1", "steersman.models.")
 PROTOCOLS = ("aenter", "aiter", "await", "call", "contains", "enter", "getitem", "iter", "len")
 
 
@@ -90,7 +91,7 @@ def _description(value: Any, module: str, *, bound: bool = False) -> str:
     if inspect.isclass(value):
         base = _base(value)
         prefix = f"class {base.__name__} " if base else "class "
-    parameters = list(signature.parameters.values())[called:]
+    parameters = [each for each in list(signature.parameters.values())[called:] if each.name != "_origin"]
     plain = [each.replace(annotation=inspect.Parameter.empty, default=_default(each)) for each in parameters]
     return f"{prefix}{signature.replace(parameters=plain, return_annotation=inspect.Signature.empty)}"
 

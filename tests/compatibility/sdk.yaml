@@ -508,6 +508,7 @@ steersman.logs.fields: (**pairs)
 steersman.logs.setup: (level='INFO')
 steersman.manifests: module
 steersman.manifests.KubeObject: steersman.types.meta.KubeObject
+steersman.manifests.Resource: steersman.models._base.Resource
 steersman.manifests.YamlTextError: steersman.yamlfaults.YamlTextError
 steersman.manifests.decoded: steersman.texts.decoded
 steersman.manifests.documents: steersman.goyaml.documents
@@ -537,6 +538,10 @@ steersman.mesh.identity: '(domain, namespace, account)'
 steersman.mesh.is_table: (name)
 steersman.mesh.mode: '(service, labels)'
 steersman.mesh.table: '(service, port, consumer='''')'
+steersman.models: module
+steersman.models.Model: steersman.models._model.Model
+steersman.models.Resource: steersman.models._base.Resource
+steersman.models.field: steersman.models._fields.field
 steersman.networkpolicies: module
 steersman.networkpolicies.Block: 'class (cidr, excepted=())'
 steersman.networkpolicies.Block.holds: (address)

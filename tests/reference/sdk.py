@@ -24,7 +24,7 @@ MAIN_MODULES = tuple(
     )
 )
 TYPES = "steersman.types."
-NOT_PUBLIC = re.compile(r"\._|^steersman\.(cli|v1)\b")
+NOT_PUBLIC = re.compile(r"\._|^steersman\.(cli|v1|models\.\w+_v\d\w*)\b")
 SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n")
 SIGNATURE_WIDTH = 110  # characters; a longer signature gets one parameter on each line
 

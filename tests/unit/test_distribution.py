@@ -23,7 +23,7 @@ import pytest
 import steersman_servers
 
 ROOT = Path(__file__).resolve().parents[2]
-NOT_BUILT = (".*", "__pycache__", "ansible", "bench", "build", "docs", "tests")
+NOT_BUILT = (".*", "__pycache__", "ansible", "bench", "build", "docs", "tests", "core_v1.py", "_index.pyi")
 
 
 @pytest.fixture(scope="module")
@@ -89,6 +89,16 @@ def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
         "steersman_servers/monitoring/prometheus/access.yaml",
     }
     assert packages | generated | data | {"steersman_servers/__init__.py"} <= files
+
+
+def test_both_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFile]) -> None:
+    expected = {
+        "steersman/models/core_v1.py",
+        "steersman/models/_index.pyi",
+        "steersman/proto/steersman/v1/objects.proto",
+    }
+    for wheel in wheels.values():
+        assert expected <= set(wheel.namelist())
 
 
 def test_every_entry_point_leads_to_a_command() -> None:

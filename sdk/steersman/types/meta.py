@@ -1,7 +1,7 @@
 """Typed views of what every Kubernetes object has (meta/v1).
 
-A view is an immutable struct decoded from an object's JSON document. It has the fields that code reads; a document's
-other fields are skipped here and survive in the store, because writers send patches, not whole objects.
+A view is an immutable struct with the fields that Steersman's own code reads. `steersman.models` has complete, mutable
+classes. A view that a client has read keeps its JSON, so writing the view back preserves all other fields.
 Attributes are snake_case, the wire is camelCase; a `list` of the wire is a `tuple` here, an absent field has its
 default. `T.decode(json)` raises `msgspec.ValidationError` with the JSON path of what does not fit.
 """
@@ -12,6 +12,8 @@ from typing import Any, ClassVar, Self
 
 import msgspec
 from msgspec import Struct, field
+
+import steersman.types._origin as origins
 
 
 class View(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True, gc=False):
@@ -93,7 +95,13 @@ class ObjectMeta(View, frozen=True):
         return None
 
 
-class KubeObject(View, frozen=True):
+class _WithOrigin(View, frozen=True, kw_only=True):
+    """Holds an `Origin` in a field, because `msgspec.structs.replace` copies nothing else."""
+
+    _origin: Any = field(default=None, name="_origin")
+
+
+class KubeObject(_WithOrigin, frozen=True):
     """Base of the views of whole objects. `API_VERSION` and `KIND` say which kind it views."""
 
     API_VERSION: ClassVar[str] = ""
@@ -129,8 +137,15 @@ class KubeObject(View, frozen=True):
         return self.metadata.deletion_timestamp is not None
 
     def to_dict(self) -> dict[str, Any]:
-        """The document, with apiVersion and kind."""
-        return {"apiVersion": self.API_VERSION, "kind": self.KIND, **msgspec.to_builtins(self)}
+        """Return the document, with apiVersion and kind. If a client read the view, no field is lost."""
+        return {"apiVersion": self.API_VERSION, "kind": self.KIND, **self._document()}
+
+    def _document(self) -> dict[str, Any]:
+        if not isinstance(self._origin, origins.Origin):
+            return msgspec.to_builtins(self)
+        source = msgspec.json.decode(self._origin.json)
+        source.get("metadata", {}).pop("managedFields", None)  # an update keeps them, and an apply rejects them
+        return origins.overlay(source, self.decode(self._origin.json), self)
 
     def encode(self) -> bytes:
         """The document as JSON, with apiVersion and kind."""
@@ -144,7 +159,7 @@ class PartialObject(KubeObject, frozen=True):
     kind: str = ""
 
     def to_dict(self) -> dict[str, Any]:
-        return msgspec.to_builtins(self)
+        return self._document()
 
 
 class LabelSelectorRequirement(View, frozen=True):

@@ -1,0 +1,84 @@
+"""Decodes responses as views, models or documents, and guards against writes that would lose fields."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, TypeVar
+
+import msgspec
+
+from steersman.models._base import Resource
+from steersman.models._model import encode_json as encode_json  # noqa: PLC0414 - marks an export
+from steersman.types._origin import Origin
+from steersman.types.meta import KubeObject
+
+Typed = KubeObject | Resource
+T = TypeVar("T")
+
+
+def decode(kind: type[Typed] | str, json: bytes, lossless: bool) -> Any:
+    """Decode an object. With `lossless`, a view keeps the JSON, so that it can be written back whole."""
+    if isinstance(kind, str):
+        return msgspec.json.decode(json)
+    return with_origin(kind.decode(json), json) if lossless else kind.decode(json)
+
+
+def decode_all(kind: type[Typed] | str, json: bytes, lossless: bool) -> tuple[Any, ...]:
+    """Decode a JSON array as `decode` does."""
+    if isinstance(kind, str):
+        return tuple(msgspec.json.decode(json))
+    if lossless and issubclass(kind, KubeObject):
+        return tuple(decode(kind, bytes(item), lossless) for item in msgspec.json.decode(json, type=list[msgspec.Raw]))
+    return kind.decode_all(json)
+
+
+def lacks_origin(obj: object) -> bool:
+    """Return whether `obj` is a view of a stored object that has lost the fields which the view does not declare."""
+    if not isinstance(obj, KubeObject) or isinstance(obj._origin, Origin):  # noqa: SLF001
+        return False
+    return bool(obj.uid or obj.metadata.resource_version)
+
+
+def with_origin(obj: T, json: bytes) -> T:
+    """Return a view that takes its undeclared fields from `json`. Other objects are complete already."""
+    return msgspec.structs.replace(obj, _origin=Origin(json)) if isinstance(obj, KubeObject) else obj
+
+
+def may_drop_items(patch: Any) -> bool:
+    """Return whether a merge patch may replace a list by accident. With a resourceVersion, the caller has read the list."""
+    document = _parse(patch)
+    metadata = document.get("metadata") if isinstance(document, dict) else None
+    return not (isinstance(metadata, dict) and metadata.get("resourceVersion")) and any(_list_paths(document))
+
+
+def dropped_items_warning(patch: Any, strategic: bytes, merged: bytes) -> str:
+    """Compare the results of a patch in both formats. Return a warning if the merge patch lost something, or ""."""
+    results, paths = (msgspec.json.decode(strategic), msgspec.json.decode(merged)), []
+    for path in _list_paths(_parse(patch)):
+        expected, actual = results
+        for key in path:
+            expected, actual = expected.get(key) or {}, actual.get(key) or {}
+        if any(item not in list(actual) for item in expected):
+            paths.append(".".join(path))
+    if not paths:
+        return ""
+    return (
+        f"the merge patch replaced all of {' and '.join(paths)}, and dropped items or fields that it did not list. "
+        'Pass format="strategic" to keep them, or format="merge" to replace lists without this warning'
+    )
+
+
+def _parse(patch: Any) -> Any:
+    try:
+        return msgspec.json.decode(patch if isinstance(patch, bytes) else encode_json(patch))
+    except msgspec.DecodeError:
+        return None  # the server reports it
+
+
+def _list_paths(value: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yield the paths of a patch's lists. An empty list is left out, because it removes the items on purpose."""
+    if isinstance(value, dict):
+        for key, child in value.items():
+            yield from _list_paths(child, (*path, key))
+    elif isinstance(value, list) and value:
+        yield path

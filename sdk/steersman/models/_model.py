@@ -1,0 +1,172 @@
+"""The base class of all models: a JSON object with typed attributes.
+
+A model keeps the parsed JSON that it was read from in `_source`, which is replaced but never changed in place. Writing
+starts from that source, so unknown fields and the spelling of untouched values survive.
+"""
+
+from __future__ import annotations
+
+import inspect
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, ClassVar, Self, dataclass_transform
+
+import msgspec
+
+from steersman.models._fields import ABSENT, Field, dump, field, load, split
+
+
+@dataclass_transform(kw_only_default=True)
+class Model:
+    """A part of an API object. Subclasses declare their fields as annotations, as dataclasses do.
+
+    An unset object, list or map reads as an empty value, which is written only after you change it. A model is false
+    only if it stands for an unset field. `del` unsets a field, and `model["key"]` reaches any field by its JSON name.
+    """
+
+    __slots__ = ("__dict__", "_source")
+    _fields: ClassVar[dict[str, Field]] = {}
+
+    def __init_subclass__(cls) -> None:
+        super().__init_subclass__()
+        cls._fields = {
+            name: spec for base in reversed(cls.__mro__) for name, spec in vars(base).get("_fields", {}).items()
+        }
+        for name, annotation in inspect.get_annotations(cls).items():
+            if name.startswith("_") or "ClassVar" in str(annotation):
+                continue
+            if name not in cls._fields and hasattr(cls.__base__, name):
+                raise TypeError(f"{cls.__name__}.{name} hides an inherited attribute: name the field {name}_")
+            spec = vars(cls).get(name)
+            if not isinstance(spec, Field):
+                spec = field(default=spec, required=name not in vars(cls))
+                setattr(cls, name, spec)
+            spec.bind(cls, name, annotation)
+            cls._fields[name] = spec
+
+    def __init__(self, /, **values: Any) -> None:
+        self._source: dict[str, Any] = {}
+        for name, value in values.items():
+            if name not in self._fields:
+                raise TypeError(self._unknown_field(name))
+            setattr(self, name, value)
+        if missing := [name for name, spec in self._fields.items() if spec.required and name not in values]:
+            raise TypeError(f"{type(self).__name__} requires {', '.join(missing)}")
+
+    @classmethod
+    def _wrap(cls, source: dict[str, Any] = ABSENT) -> Self:
+        model = object.__new__(cls)
+        object.__setattr__(model, "_source", source)
+        return model
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        """Decode a JSON object."""
+        return cls._wrap(msgspec.json.decode(data, type=dict))
+
+    @classmethod
+    def decode_all(cls, data: bytes | str) -> tuple[Self, ...]:
+        """Decode a JSON array of objects."""
+        return tuple(map(cls._wrap, msgspec.json.decode(data, type=list[dict[str, Any]])))
+
+    @classmethod
+    def from_dict(cls, document: dict[str, Any]) -> Self:
+        """Create a model from a copy of a parsed JSON or YAML document."""
+        return cls.decode(encode_json(document))
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return a new document that consists of JSON values only."""
+        changes = {}
+        for name, value in tuple(self.__dict__.items()):
+            if (spec := self._fields.get(name)) is None:
+                continue
+            source, current = self._source.get(spec.key), spec.dump(value)
+            still_unset = source is None and current == spec.unset
+            same_times = datetime in split(spec.hint)[1] and value == load(spec.hint, source)  # keep their spelling
+            if not still_unset and not same_times:
+                changes[spec.key] = current
+        return msgspec.to_builtins(self._source | changes)
+
+    def encode(self) -> bytes:
+        """Return the document as JSON."""
+        return msgspec.json.encode(self.to_dict())
+
+    def copy(self) -> Self:
+        """Return a deep copy."""
+        return self._wrap(self.to_dict() if self else ABSENT)
+
+    def _store(self, key: str, source: Any) -> None:
+        if source is not None:
+            self._source = self._source | {key: source}
+        elif key in self._source:
+            self._source = {other: value for other, value in self._source.items() if other != key}
+
+    def _unknown_field(self, name: str) -> str:
+        from difflib import get_close_matches  # noqa: PLC0415 - only needed for this error
+
+        hint = "".join(f"; did you mean {match}?" for match in get_close_matches(name, self._fields, 1))
+        return f"{type(self).__name__} has no field {name}{hint}"
+
+    def _assign(self, name: str, value: Any = None) -> None:
+        if (spec := self._fields.get(name)) is None:
+            if not name.startswith("_") and not hasattr(type(self), name):
+                raise AttributeError(self._unknown_field(name))
+            object.__setattr__(self, name, value)
+            return
+        source = spec.dump(value)
+        self._store(spec.key, None if isinstance(value, Model) and not value else source)
+        self.__dict__.pop(name, None)
+        # Keep the caller's object, unless it needs conversion, as a dict in place of a model does.
+        if isinstance(value, Model) or (isinstance(value, (list, dict)) and value == load(spec.hint, source)):
+            self.__dict__[name] = value
+
+    if not TYPE_CHECKING:  # a type checker that sees these methods accepts misspelled fields
+        __setattr__ = __delattr__ = _assign
+        __iter__ = None
+
+    def _attribute(self, key: str) -> str:
+        """Return the attribute that holds a JSON field. An undeclared field is added to this instance, without a type."""
+        for name, spec in self._fields.items():
+            if spec.key == key:
+                return name
+        spec = field(name=key)
+        spec.bind(type(self), f"[{key}]", Any)
+        self.__dict__["_fields"] = self._fields | {spec.name: spec}
+        return spec.name
+
+    def __getitem__(self, key: str) -> Any:
+        if key not in self:
+            raise KeyError(key)
+        name = self._attribute(key)
+        return self.__dict__[name] if name in self.__dict__ else self._fields[name].__get__(self, type(self))
+
+    def __setitem__(self, key: str, value: Any) -> None:
+        self._assign(self._attribute(key), value)
+
+    def __delitem__(self, key: str) -> None:
+        self[key] = None
+
+    def __contains__(self, key: str) -> bool:
+        return key in self._source or key in self.to_dict()
+
+    def __bool__(self) -> bool:
+        return self._source is not ABSENT or bool(Model.to_dict(self))
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Model) and type(other) is type(self) and self.to_dict() == other.to_dict()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self._wrap, (self.to_dict(),) if self else ()
+
+    def __replace__(self, /, **values: Any) -> Self:
+        model = self.copy()
+        for name, value in values.items():
+            setattr(model, name, value)
+        return model
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.to_dict() or ''})"
+
+
+def encode_json(value: Any) -> bytes:
+    """Encode a value that may contain models."""
+    return msgspec.json.encode(value, enc_hook=lambda model: dump(Any, model))
