@@ -110,29 +110,29 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
 
 
 @lru_cache(1024)
-def _about(
+def _select_steps(
     steps: tuple[Step, ...], operation: str, plural: str, group: str, subresource: str, by_agent: bool
 ) -> tuple[Step, ...]:
-    """The steps that apply to such requests."""
+    """Return the steps that apply to such requests."""
     if (plural, group, subresource) == (*_PODS, "status"):
         return (noderestriction.admit,) if by_agent else ()
-    idle = set() if by_agent else {noderestriction.admit}
+    skipped = set() if by_agent else {noderestriction.admit}
     if operation == UPDATE:
-        idle.add(namespacelifecycle.admit)
+        skipped.add(namespacelifecycle.admit)
     if subresource != "resize":
-        idle.add(podresize.validate)
+        skipped.add(podresize.validate)
     return tuple(
         step
         for step in steps
-        if step not in idle and (step not in RESOURCES_BY_STEP or (plural, group) in RESOURCES_BY_STEP[step])
+        if step not in skipped and (step not in RESOURCES_BY_STEP or (plural, group) in RESOURCES_BY_STEP[step])
     )
 
 
 def applicable_steps(
     steps: tuple[Step, ...], operation: str, resource: Resource, user: str, subresource: str = ""
 ) -> tuple[Step, ...]:
-    """The steps of `MUTATING` or `VALIDATING` that apply to a user's request: for most writes, one or none."""
-    return _about(steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_PREFIX))
+    """Return the steps of `MUTATING` or `VALIDATING` that apply to a user's request: for most writes, one or none."""
+    return _select_steps(steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_PREFIX))
 
 
 def admit(request: Request, view: View) -> None:

@@ -1,7 +1,7 @@
 """Certificate requests: the API records the requester, and nobody may request the control plane's own identity.
 
 `spec.username`, `uid`, `groups` and `extra` are the caller's, whatever the document says: approvers decide by them. A
-client certificate of the groups that may do everything, or of a member's name, cannot be requested (Kubernetes'
+client certificate for a superuser group, or for a member's name, cannot be requested (Kubernetes'
 CertificateSubjectRestriction forbids system:masters; this cluster's members have the same rights).
 """
 
@@ -17,7 +17,7 @@ from steersman.errors import ApiError
 
 GROUP: Final = "certificates.k8s.io"
 CLIENT: Final = "kubernetes.io/kube-apiserver-client"
-_OWN: Final = ("username", "uid", "groups", "extra")
+_REQUESTER_FIELDS: Final = ("username", "uid", "groups", "extra")
 
 
 def admit(request: Request, _view: View) -> ApiError | None:
@@ -25,7 +25,7 @@ def admit(request: Request, _view: View) -> ApiError | None:
         return None
     assert request.document is not None
     spec = request.document.setdefault("spec", {})
-    for name in _OWN:
+    for name in _REQUESTER_FIELDS:
         spec.pop(name, None)
     caller = request.caller
     identity = {
@@ -35,20 +35,20 @@ def admit(request: Request, _view: View) -> ApiError | None:
         "extra": {name: list(values) for name, values in caller.extra.items()},
     }
     spec.update({name: value for name, value in identity.items() if value})
-    why = _almighty(spec.get("request", "")) if spec.get("signerName") == CLIENT else ""
-    return request.forbidden(why) if why else None
+    problem = _subject_problem(spec.get("request", "")) if spec.get("signerName") == CLIENT else ""
+    return request.forbidden(problem) if problem else None
 
 
-def _almighty(encoded: str) -> str:
+def _subject_problem(encoded: str) -> str:
     from control.ca.certificates import CertificateError, requested_subject  # noqa: PLC0415 - cryptography is a big import
 
     try:
-        wanted = requested_subject(base64.b64decode(encoded, validate=True))
+        subject = requested_subject(base64.b64decode(encoded, validate=True))
     except (binascii.Error, ValueError, CertificateError):
-        return ""  # validation says what is wrong with it
+        return ""  # validation reports the malformed request
     for group in (MASTERS, MEMBERS):
-        if group in wanted.organisations:
+        if group in subject.organisations:
             return f'use of {CLIENT} signer with group "{group}" is not allowed'
-    if any(name.startswith(MEMBER_PREFIX) for name in wanted.common_names):
+    if any(name.startswith(MEMBER_PREFIX) for name in subject.common_names):
         return f"the common name {MEMBER_PREFIX}… is reserved for control plane members"
     return ""

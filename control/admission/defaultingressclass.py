@@ -17,11 +17,11 @@ def admit(request: Request, view: View) -> ApiError | None:
     ingress = request.subject
     if ingress["spec"].get("ingressClassName") or CLASS_ANNOTATION in ingress["metadata"].get("annotations", {}):
         return None
-    classes = (one["metadata"] for one in view.objects("IngressClass", ""))
-    defaults = [one for one in classes if one.get("annotations", {}).get(DEFAULT) == "true"]
+    classes = (ingress_class["metadata"] for ingress_class in view.objects("IngressClass", ""))
+    defaults = [metadata for metadata in classes if metadata.get("annotations", {}).get(DEFAULT) == "true"]
     if defaults:
-        newest = max(one.get("creationTimestamp", "") for one in defaults)
+        newest = max(metadata.get("creationTimestamp", "") for metadata in defaults)
         ingress["spec"]["ingressClassName"] = min(
-            one["name"] for one in defaults if one.get("creationTimestamp", "") == newest
+            metadata["name"] for metadata in defaults if metadata.get("creationTimestamp", "") == newest
         )
     return None

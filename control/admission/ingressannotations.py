@@ -1,6 +1,6 @@
 """Warns of unsupported annotations on an Ingress, and refuses snippets and Ingresses that are too large.
 
-Only for Ingresses that this cluster's proxies serve: another controller may know more.
+This applies only to Ingresses that the built-in proxies serve, because another controller may support more.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ def validate(request: Request, view: View) -> ApiError | None:
         return None
     ingress = request.subject
     annotations = ingress["metadata"].get("annotations") or {}
-    controllers = {one["metadata"]["name"]: one["spec"]["controller"] for one in view.objects("IngressClass", "")}
+    controllers = {
+        ingress_class["metadata"]["name"]: ingress_class["spec"]["controller"]
+        for ingress_class in view.objects("IngressClass", "")
+    }
     if not served(ingress["spec"].get("ingressClassName"), annotations, controllers):
         return None
     for name in sorted(SNIPPETS):

@@ -1,9 +1,9 @@
 """The PodSecurity admission step: applies a namespace's policy to a write.
 
 Pods that are created, or changed in a relevant way, are checked against all three modes. Workloads (whatever has a pod
-template) are only audited and warned about: it is their pods that are refused. A namespace whose labels become stricter
-is accepted, with a warning for each way in which pods that already run there break the new level; nothing is done to
-these. Exempt are the users, namespaces and runtime classes that the operator named.
+template) are only audited and warned about: enforcement applies to their pods. A namespace whose labels become stricter
+is accepted, with a warning for each type of violation among its existing pods. These pods keep running. The operator
+can exempt users, namespaces and runtime classes.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from control.admission.podsecuritystandards.standards import PRIVILEGED, violati
 from control.registry.fielderrors import ErrorList, keyed
 from steersman.errors import ApiError, invalid
 
-MAX_PODS: Final = 3_000  # of a namespace, looked at when its labels change: a few tens of milliseconds
+MAX_PODS: Final = 3_000  # pods checked when a namespace's labels change: a few tens of milliseconds
 # Where a workload's pod template is.
 TEMPLATES: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("", "podtemplates"): ("template",),
@@ -61,18 +61,18 @@ def _pod(request: Request, view: View) -> ApiError | None:
     if request.subresource not in ("", "ephemeralcontainers"):
         return None
     if request.operation == UPDATE and (
-        "deletionTimestamp" in request.subject["metadata"] or not _matters(request.subject, request.old or {})
+        "deletionTimestamp" in request.subject["metadata"] or not _affects_checks(request.subject, request.old or {})
     ):
         return None
     return _check_pod(request, view, request.subject, enforce=True)
 
 
-def _matters(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-    """Whether an update of a pod could change what the checks say: images, tolerations and the like cannot."""
-    return _seen(new) != _seen(old)
+def _affects_checks(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
+    """Return whether a pod update could change a check's result. Images, tolerations and similar fields cannot."""
+    return _checked_fields(new) != _checked_fields(old)
 
 
-def _seen(pod: Mapping[str, Any]) -> tuple[Any, ...]:
+def _checked_fields(pod: Mapping[str, Any]) -> tuple[Any, ...]:
     spec = {
         key: value
         for key, value in pod.get("spec", {}).items()
@@ -81,7 +81,8 @@ def _seen(pod: Mapping[str, Any]) -> tuple[Any, ...]:
     for kind in ("initContainers", "containers", "ephemeralContainers"):
         if kind in spec:
             spec[kind] = [
-                {key: value for key, value in one.items() if key not in ("image", "resources")} for one in spec[kind]
+                {key: value for key, value in container.items() if key not in ("image", "resources")}
+                for container in spec[kind]
             ]
     annotations = {
         key: value
@@ -101,28 +102,28 @@ def _check_pod(request: Request, view: View, pod: Mapping[str, Any], *, enforce:
     if exempt := _exempt(request, config, spec):
         request.annotations[f"{PREFIX}exempt"] = exempt
         return None
-    found: dict[LevelVersion, str] = {}
+    messages: dict[LevelVersion, str] = {}
 
-    def against(demand: LevelVersion) -> str:
-        if demand not in found:
-            listed = violations(demand.level, demand.version, metadata, spec)
-            found[demand] = ", ".join(f"{reason} ({detail})" if detail else reason for reason, detail in listed)
-        return found[demand]
+    def violations_of(standard: LevelVersion) -> str:
+        if standard not in messages:
+            failures = violations(standard.level, standard.version, metadata, spec)
+            messages[standard] = ", ".join(f"{reason} ({detail})" if detail else reason for reason, detail in failures)
+        return messages[standard]
 
     if enforce:
         request.annotations[f"{PREFIX}enforce-policy"] = str(policy.enforce)
-    if message := against(policy.audit):
+    if message := violations_of(policy.audit):
         request.annotations[f"{PREFIX}audit-violations"] = f'would violate PodSecurity "{policy.audit}": {message}'
-    if enforce and (message := against(policy.enforce)):
-        why = f'violates PodSecurity "{policy.enforce}": {message}'
-        return request.forbidden(why)
-    if message := against(policy.warn):
+    if enforce and (message := violations_of(policy.enforce)):
+        problem = f'violates PodSecurity "{policy.enforce}": {message}'
+        return request.forbidden(problem)
+    if message := violations_of(policy.warn):
         request.warnings.append(f'would violate PodSecurity "{policy.warn}": {message}')
     return None
 
 
 def _exempt(request: Request, config: PodSecurityConfig, spec: Mapping[str, Any]) -> str:
-    """The reason why a request is exempt; empty if it is not."""
+    """Return the reason why a request is exempt; empty if it is not."""
     if request.namespace in config.namespaces:
         return "namespace"
     if request.user in config.usernames:
@@ -136,62 +137,62 @@ def _exempt(request: Request, config: PodSecurityConfig, spec: Mapping[str, Any]
 def _namespace(request: Request, view: View) -> ApiError | None:
     config = view.config.pod_security
     labels = request.subject["metadata"].get("labels") or {}
-    policy, wrong = policy_of(labels, config.defaults)
+    policy, label_errors = policy_of(labels, config.defaults)
     old_labels = ((request.old or {}).get("metadata") or {}).get("labels") or {}
-    old, old_wrong = policy_of(old_labels, config.defaults)
-    if wrong and (request.operation == CREATE or not old_wrong):
+    old, old_label_errors = policy_of(old_labels, config.defaults)
+    if label_errors and (request.operation == CREATE or not old_label_errors):
         errors = ErrorList()
-        for label, value, why in wrong:
-            errors.invalid(keyed("metadata.labels", label), value, why)
+        for label, value, problem in label_errors:
+            errors.invalid(keyed("metadata.labels", label), value, problem)
         return invalid("Namespace", request.name, errors.causes)
     if request.name in config.namespaces:
         if policy != old and not policy.is_privileged:
-            request.warnings.append(_ignored(request.name, policy, labels))
+            request.warnings.append(_exemption_warning(request.name, policy, labels))
         return None
-    if request.operation == CREATE or not _refuses_more(policy.enforce, old.enforce):
+    if request.operation == CREATE or not _may_be_stricter(policy.enforce, old.enforce):
         return None
     request.warnings.extend(_running_violations(request.name, policy.enforce, config, view))
     return None
 
 
-def _refuses_more(new: LevelVersion, old: LevelVersion) -> bool:
+def _may_be_stricter(new: LevelVersion, old: LevelVersion) -> bool:
     if new == old or new.level == PRIVILEGED:
         return False
     return not (new.rank <= old.rank and new.version == old.version)
 
 
-def _ignored(name: str, policy: PodSecurityLevels, labels: Mapping[str, str]) -> str:
+def _exemption_warning(name: str, policy: PodSecurityLevels, labels: Mapping[str, str]) -> str:
     levels = {mode: getattr(policy, mode) for mode in ("enforce", "audit", "warn")}
     message = ", ".join(
-        f"{mode}={demand}"
-        for mode, demand in levels.items()
-        if demand.level != PRIVILEGED and (f"{PREFIX}{mode}" in labels or f"{PREFIX}{mode}-version" in labels)
+        f"{mode}={standard}"
+        for mode, standard in levels.items()
+        if standard.level != PRIVILEGED and (f"{PREFIX}{mode}" in labels or f"{PREFIX}{mode}-version" in labels)
     )
     return f'namespace "{name}" is exempt from Pod Security, and the policy ({message}) will be ignored'
 
 
-def _running_violations(name: str, demand: LevelVersion, config: PodSecurityConfig, view: View) -> list[str]:
-    """Warnings about the pods of a namespace that break a level: one for each combination of reasons."""
+def _running_violations(name: str, standard: LevelVersion, config: PodSecurityConfig, view: View) -> list[str]:
+    """Return warnings about a namespace's pods that violate a level: one for each combination of reasons."""
     pods = view.objects("Pod", name)
-    broken: dict[str, list[str]] = {}
+    violators: dict[str, list[str]] = {}
     for pod in pods[:MAX_PODS]:
         spec = pod.get("spec") or {}
         if spec.get("runtimeClassName") in config.runtime_classes:
             continue
-        reasons = ", ".join(reason for reason, _ in violations(demand.level, demand.version, pod["metadata"], spec))
+        reasons = ", ".join(reason for reason, _ in violations(standard.level, standard.version, pod["metadata"], spec))
         if reasons:
-            broken.setdefault(reasons, []).append(pod["metadata"]["name"])
+            violators.setdefault(reasons, []).append(pod["metadata"]["name"])
     messages = []
     if len(pods) > MAX_PODS:
         messages.append(
             f"new PodSecurity enforce level only checked against the first {MAX_PODS} of {len(pods)} existing pods"
         )
-    if broken:
-        messages.append(f'existing pods in namespace "{name}" violate the new PodSecurity enforce level "{demand}"')
-    return messages + sorted(f"{_first_of(names)}: {reasons}" for reasons, names in broken.items())
+    if violators:
+        messages.append(f'existing pods in namespace "{name}" violate the new PodSecurity enforce level "{standard}"')
+    return messages + sorted(f"{_summarize_names(names)}: {reasons}" for reasons, names in violators.items())
 
 
-def _first_of(names: list[str]) -> str:
+def _summarize_names(names: list[str]) -> str:
     others = len(names) - 1
     first = min(names)
     if not others:

@@ -1,7 +1,7 @@
 """Priority admission: sets a pod's priority and preemption policy from its PriorityClass.
 
-A pod that names no class is of the one that is marked as the default (of several the lowest); without any it has 0. Source:
-Kubernetes' Priority admission.
+A pod without a class gets the default class, or the lowest if several are marked as default. Without a default class,
+its priority is 0. Source: Kubernetes' Priority admission.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ def admit(request: Request, view: View) -> ApiError | None:
     if request.concerns("pods") and request.operation == CREATE:
         return _pod(request, view)
     if request.concerns("priorityclasses", "scheduling.k8s.io") and request.subject.get("globalDefault"):
-        return _second_default(request, view)
+        return _refuse_second_default(request, view)
     return None
 
 
 def _pod(request: Request, view: View) -> ApiError | None:
     spec = request.subject["spec"]
-    named = spec.get("priorityClassName", "")
-    found = _class(named, view) if named else _default(view)
-    if named and found is None:
-        return request.forbidden(f"no PriorityClass with name {named} was found")
-    found = found or {}
-    value, policy = found.get("value", 0), found.get("preemptionPolicy", PREEMPT)
+    class_name = spec.get("priorityClassName", "")
+    priority_class = _find_class(class_name, view) if class_name else _default_class(view)
+    if class_name and priority_class is None:
+        return request.forbidden(f"no PriorityClass with name {class_name} was found")
+    priority_class = priority_class or {}
+    value, policy = priority_class.get("value", 0), priority_class.get("preemptionPolicy", PREEMPT)
     if spec.get("priority", value) != value:
         return request.forbidden(
             f"the integer value of priority ({spec['priority']}) must not be provided in pod spec; priority admission "
@@ -45,28 +45,28 @@ def _pod(request: Request, view: View) -> ApiError | None:
             f"priority admission controller computed {policy} from the given PriorityClass name",
         )
     spec["priority"], spec["preemptionPolicy"] = value, policy
-    if found:
-        spec["priorityClassName"] = found["metadata"]["name"]
+    if priority_class:
+        spec["priorityClassName"] = priority_class["metadata"]["name"]
     return None
 
 
-def _class(name: str, view: View) -> Mapping[str, Any] | None:
-    """A class; those of the system are known before the cluster's first leader has made them."""
-    found = view.find("PriorityClass", "", name)
-    if found is None and name in SYSTEM_CLASSES:
+def _find_class(name: str, view: View) -> Mapping[str, Any] | None:
+    """Return a PriorityClass. The system classes are available even before the first leader has created them."""
+    priority_class = view.find("PriorityClass", "", name)
+    if priority_class is None and name in SYSTEM_CLASSES:
         return {"metadata": {"name": name}, "value": SYSTEM_CLASSES[name][0]}
-    return found
+    return priority_class
 
 
-def _default(view: View) -> Mapping[str, Any] | None:
-    defaults = [one for one in view.objects("PriorityClass", "") if one.get("globalDefault")]
-    return min(defaults, key=lambda one: int(one.get("value", 0)), default=None)
+def _default_class(view: View) -> Mapping[str, Any] | None:
+    defaults = [candidate for candidate in view.objects("PriorityClass", "") if candidate.get("globalDefault")]
+    return min(defaults, key=lambda candidate: int(candidate.get("value", 0)), default=None)
 
 
-def _second_default(request: Request, view: View) -> ApiError | None:
-    for one in view.objects("PriorityClass", ""):
-        if one.get("globalDefault") and one["metadata"]["name"] != request.name:
+def _refuse_second_default(request: Request, view: View) -> ApiError | None:
+    for other in view.objects("PriorityClass", ""):
+        if other.get("globalDefault") and other["metadata"]["name"] != request.name:
             return request.forbidden(
-                f"PriorityClass {one['metadata']['name']} is already marked as default. Only one default can exist",
+                f"PriorityClass {other['metadata']['name']} is already marked as default. Only one default can exist",
             )
     return None

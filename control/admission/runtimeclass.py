@@ -14,16 +14,18 @@ def admit(request: Request, view: View) -> ApiError | None:
     if request.operation != CREATE or not request.concerns("pods") or request.subresource:
         return None
     spec = request.subject["spec"]
-    name, found = spec.get("runtimeClassName", ""), None
+    name, runtime_class = spec.get("runtimeClassName", ""), None
     if name:
-        found = view.find("RuntimeClass", "", name)
-        if found is None:
+        runtime_class = view.find("RuntimeClass", "", name)
+        if runtime_class is None:
             return request.forbidden(f'pod rejected: RuntimeClass "{name}" not found')
-    why = _overhead(spec, found or {}) or _placement(spec, (found or {}).get("scheduling", {}))
-    return request.forbidden(why) if why else None
+    problem = _apply_overhead(spec, runtime_class or {}) or _apply_scheduling(
+        spec, (runtime_class or {}).get("scheduling", {})
+    )
+    return request.forbidden(problem) if problem else None
 
 
-def _overhead(spec: dict[str, Any], runtime: Mapping[str, Any]) -> str | None:
+def _apply_overhead(spec: dict[str, Any], runtime: Mapping[str, Any]) -> str | None:
     fixed, declared = runtime.get("overhead", {}).get("podFixed"), spec.get("overhead")
     if not fixed:
         if declared:
@@ -37,18 +39,20 @@ def _overhead(spec: dict[str, Any], runtime: Mapping[str, Any]) -> str | None:
     return None
 
 
-def _placement(spec: dict[str, Any], scheduling: Mapping[str, Any]) -> str | None:
-    wanted = scheduling.get("nodeSelector", {})
-    given = spec.get("nodeSelector", {})
-    for key, value in wanted.items():
-        if given.get(key, value) != value:
+def _apply_scheduling(spec: dict[str, Any], scheduling: Mapping[str, Any]) -> str | None:
+    class_selector = scheduling.get("nodeSelector", {})
+    pod_selector = spec.get("nodeSelector", {})
+    for key, value in class_selector.items():
+        if pod_selector.get(key, value) != value:
             return (
                 f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; "
-                f"pod.spec.nodeSelector[{key}] = {given[key]}"
+                f"pod.spec.nodeSelector[{key}] = {pod_selector[key]}"
             )
-    if wanted:
-        spec["nodeSelector"] = {**given, **wanted}
-    added = [one for one in scheduling.get("tolerations", ()) if one not in spec.get("tolerations", ())]
+    if class_selector:
+        spec["nodeSelector"] = {**pod_selector, **class_selector}
+    added = [
+        toleration for toleration in scheduling.get("tolerations", ()) if toleration not in spec.get("tolerations", ())
+    ]
     if added:
         spec["tolerations"] = [*spec.get("tolerations", ()), *added]
     return None

@@ -1,10 +1,9 @@
 """ServiceAccount admission: sets a pod's service account and mounts its token.
 
-A pod that names no account runs as its namespace's `default`; the account must exist. Unless pod or account say no, every
-container gets, at the path where clients look for it, a projected volume of a token (fetched and renewed by the
-agent, bound to the pod), the cluster's CA and the namespace's name; exactly as Kubernetes' ServiceAccount admission
-writes it into the spec. A container that mounts something of its own at that path keeps it. Pull secrets come from
-the account where the pod names none.
+A pod that names no account runs as its namespace's `default`; the account must exist. Unless the pod or the account
+disables automounting, every container gets a projected volume at the standard path, exactly as in Kubernetes. It holds
+the cluster's CA, the namespace's name, and a pod-bound token that the agent fetches and renews. A container that mounts
+something of its own at that path keeps it. Pull secrets come from the account where the pod names none.
 """
 
 from __future__ import annotations
@@ -29,12 +28,12 @@ def admit(request: Request, view: View) -> ApiError | None:
     assert request.document is not None
     spec = request.document["spec"]
     if MIRROR in (request.document["metadata"].get("annotations") or {}):
-        # It shows a static pod as the node's agent runs it, and so is left as it is.
+        # A mirror pod must match the static pod that the agent runs, so it is not modified.
         if spec.get("serviceAccountName"):
             return request.forbidden("a mirror pod may not reference service accounts")
         return None
     name = account_of(spec)
-    spec["serviceAccountName"] = spec["serviceAccount"] = name  # the second is the first one's old name
+    spec["serviceAccountName"] = spec["serviceAccount"] = name  # `serviceAccount` is the deprecated name
     if not view.config.service_accounts:
         return None
     account = view.account
@@ -48,7 +47,7 @@ def admit(request: Request, view: View) -> ApiError | None:
 
 
 def validate(request: Request, view: View) -> ApiError | None:
-    """A webhook may have named another account: that must exist too."""
+    """Check that the account exists, in case a webhook changed it."""
     if request.operation != CREATE or not request.concerns("pods") or request.subresource:
         return None
     metadata, spec = request.subject["metadata"], request.subject["spec"]
@@ -61,17 +60,17 @@ def validate(request: Request, view: View) -> ApiError | None:
 
 
 def _missing(request: Request, name: str) -> ApiError:
-    why = f'error looking up service account {request.namespace}/{name}: serviceaccount "{name}" not found'
-    return request.forbidden(why)
+    message = f'error looking up service account {request.namespace}/{name}: serviceaccount "{name}" not found'
+    return request.forbidden(message)
 
 
 def account_of(spec: Mapping[str, Any]) -> str:
-    """The account that a pod's spec names, or the one it gets."""
+    """Return the name of a pod's service account."""
     return spec.get("serviceAccountName") or spec.get("serviceAccount") or DEFAULT_ACCOUNT
 
 
 def key(namespace: str, spec: Mapping[str, Any]) -> str:
-    """The store's key of a pod's account."""
+    """Return the store's key of a pod's account."""
     return f"/core/serviceaccounts/{namespace}/{account_of(spec)}"
 
 
@@ -85,8 +84,8 @@ def _mounts_token(spec: Mapping[str, Any], account: Mapping[str, Any]) -> bool:
 
 def _mount(spec: dict[str, Any], suffix: str) -> None:
     volumes = spec.get("volumes", [])
-    present = next((v["name"] for v in volumes if v["name"].startswith(VOLUME_PREFIX) and "projected" in v), "")
-    name = present or VOLUME_PREFIX + suffix
+    existing = next((v["name"] for v in volumes if v["name"].startswith(VOLUME_PREFIX) and "projected" in v), "")
+    name = existing or VOLUME_PREFIX + suffix
     needed = False
     for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
         mounts = container.get("volumeMounts", [])
@@ -94,7 +93,7 @@ def _mount(spec: dict[str, Any], suffix: str) -> None:
             continue
         container["volumeMounts"] = [*mounts, {"name": name, "readOnly": True, "mountPath": MOUNT_PATH}]
         needed = True
-    if needed and not present:
+    if needed and not existing:
         spec["volumes"] = [*volumes, _volume(name)]
 
 

@@ -18,19 +18,23 @@ def admit(request: Request, view: View) -> ApiError | None:
     if request.operation == CREATE:
         _choose_class(request.subject, view)
     elif request.operation == UPDATE:
-        return _may_grow(request, view)
+        return _check_expansion(request, view)
     return None
 
 
 def _choose_class(claim: dict[str, Any], view: View) -> None:
-    """Take the newest default class. An empty name asks for none."""
+    """Give a claim without a class the newest default class. An explicitly empty name means no class."""
     spec = claim["spec"]
     if "storageClassName" in spec or CLASS_ANNOTATION in claim["metadata"].get("annotations", {}):
         return
-    defaults = [one for one in view.objects("StorageClass", "") if is_default(one)]
+    defaults = [storage_class for storage_class in view.objects("StorageClass", "") if is_default(storage_class)]
     if defaults:
-        newest = max(one["metadata"].get("creationTimestamp", "") for one in defaults)
-        names = [m["name"] for m in (one["metadata"] for one in defaults) if m.get("creationTimestamp", "") == newest]
+        newest = max(storage_class["metadata"].get("creationTimestamp", "") for storage_class in defaults)
+        names = [
+            metadata["name"]
+            for metadata in (storage_class["metadata"] for storage_class in defaults)
+            if metadata.get("creationTimestamp", "") == newest
+        ]
         spec["storageClassName"] = min(names)
 
 
@@ -38,15 +42,15 @@ def _storage(claim: Mapping[str, Any]) -> Any:
     return quantity.parse(claim["spec"].get("resources", {}).get("requests", {}).get("storage", "0"))
 
 
-def _may_grow(request: Request, view: View) -> ApiError | None:
+def _check_expansion(request: Request, view: View) -> ApiError | None:
     assert request.old is not None
     if _storage(request.subject) <= _storage(request.old):
         return None
     if request.old.get("status", {}).get("phase") != "Bound":
         return request.forbidden("Only bound persistent volume claims can be expanded")
     name = class_of(request.old)
-    found = view.find("StorageClass", "", name) if name else None
-    if found is None or not found.get("allowVolumeExpansion"):
+    storage_class = view.find("StorageClass", "", name) if name else None
+    if storage_class is None or not storage_class.get("allowVolumeExpansion"):
         return request.forbidden(
             "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize",
         )

@@ -1,8 +1,8 @@
 """A namespace's PodSecurity level and version for each of the three modes, from its labels and the configuration.
 
 `enforce` refuses pods, `audit` notes them in the audit log, `warn` warns the client. Anything that a namespace leaves
-unset comes from the operator's configuration (`--admission-control-config-file`, as for Kubernetes' API server); where
-that is silent too, all is allowed.
+unset comes from the operator's configuration (`--admission-control-config-file`, as for Kubernetes' API server). The
+default level is `privileged`.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class LevelVersion:
 
 @dataclass(frozen=True, slots=True)
 class PodSecurityLevels:
-    """All three modes."""
+    """The level of each of the three modes."""
 
     enforce: LevelVersion = field(default_factory=LevelVersion)
     audit: LevelVersion = field(default_factory=LevelVersion)
@@ -48,13 +48,13 @@ class PodSecurityLevels:
 
     @property
     def is_privileged(self) -> bool:
-        """Whether nothing is demanded."""
+        """Whether all modes allow everything."""
         return all(getattr(self, mode).level == PRIVILEGED for mode in MODES)
 
 
 @dataclass(frozen=True, slots=True)
 class PodSecurityConfig:
-    """What operators set: defaults, and who is exempt."""
+    """The operator's default levels and exemptions."""
 
     defaults: PodSecurityLevels = field(default_factory=PodSecurityLevels)
     usernames: frozenset[str] = frozenset()
@@ -63,14 +63,14 @@ class PodSecurityConfig:
 
 
 def policy_of(labels: Mapping[str, str], defaults: PodSecurityLevels) -> tuple[PodSecurityLevels, list[Problem]]:
-    """A namespace's policy, and the errors in its labels. An invalid level means `restricted` for enforce, and
+    """Return a namespace's policy, and the errors in its labels. An invalid level means `restricted` for enforce, and
     `privileged` for audit and warn.
 
     If a namespace sets `enforce` but not `warn`, it warns at that level too (if stricter than the default), so that
     authors of workloads are warned.
     """
     errors: list[Problem] = []
-    demands: dict[str, LevelVersion] = {}
+    levels: dict[str, LevelVersion] = {}
     for mode in MODES:
         fallback: LevelVersion = getattr(defaults, mode)
         level, version = fallback.level, fallback.version
@@ -80,20 +80,20 @@ def policy_of(labels: Mapping[str, str], defaults: PodSecurityLevels) -> tuple[P
             if level not in LEVELS:
                 errors.append((label, level, f"must be one of {', '.join(LEVELS)}"))
                 level = RESTRICTED if mode == "enforce" else PRIVILEGED
-        elif mode == "warn" and f"{PREFIX}enforce" in labels and demands["enforce"].rank > fallback.rank:
-            level, version = demands["enforce"].level, demands["enforce"].version
+        elif mode == "warn" and f"{PREFIX}enforce" in labels and levels["enforce"].rank > fallback.rank:
+            level, version = levels["enforce"].level, levels["enforce"].version
         label = f"{label}-version"
         if label in labels:
             version_or_none = version_of(labels[label])
             if version_or_none is None:
                 errors.append((label, labels[label], 'must be "latest" or "v1.x"'))
             version = LATEST if version_or_none is None else version_or_none
-        demands[mode] = LevelVersion(level, version)
-    return PodSecurityLevels(**demands), errors
+        levels[mode] = LevelVersion(level, version)
+    return PodSecurityLevels(**levels), errors
 
 
 def version_of(text: str) -> int | None:
-    """`latest` or `v1.30` as a minor version; None: it is neither."""
+    """Parse `latest` or `v1.30` into a minor version. Return None if the text is invalid."""
     if text == "latest":
         return LATEST
     match = _VERSION.fullmatch(text)
@@ -101,7 +101,7 @@ def version_of(text: str) -> int | None:
 
 
 def read_config(text: str, base: PodSecurityConfig | None = None) -> PodSecurityConfig:
-    """The configuration of PodSecurity in an AdmissionConfiguration (or alone), as YAML.
+    """Parse a PodSecurityConfiguration from YAML, by itself or inside an AdmissionConfiguration.
 
     Modes and lists of exemptions that the text does not set are taken from `base`.
 
@@ -116,7 +116,7 @@ def read_config(text: str, base: PodSecurityConfig | None = None) -> PodSecurity
     if not isinstance(document, dict):
         raise ValueError("kind must be AdmissionConfiguration")
     if document.get("kind") == "AdmissionConfiguration":
-        plugins = {one.get("name"): one.get("configuration") for one in document.get("plugins") or ()}
+        plugins = {plugin.get("name"): plugin.get("configuration") for plugin in document.get("plugins") or ()}
         if "PodSecurity" not in plugins:
             return base
         document = plugins["PodSecurity"] or {}
@@ -129,12 +129,18 @@ def read_config(text: str, base: PodSecurityConfig | None = None) -> PodSecurity
     labels = {f"{PREFIX}{name}": str(value) for name, value in defaults.items()}
     policy, errors = policy_of({f"{PREFIX}warn": base.defaults.warn.level} | labels, base.defaults)
     if errors:
-        raise ValueError("; ".join(f"defaults: {label.removeprefix(PREFIX)}: {why}" for label, _, why in errors))
+        raise ValueError(
+            "; ".join(f"defaults: {label.removeprefix(PREFIX)}: {problem}" for label, _, problem in errors)
+        )
     return replace(base, defaults=policy, **_exemptions(document.get("exemptions") or {}))
 
 
-def _exemptions(found: Mapping[str, Any]) -> dict[str, frozenset[str]]:
+def _exemptions(exemptions: Mapping[str, Any]) -> dict[str, frozenset[str]]:
     names = {"usernames": "usernames", "namespaces": "namespaces", "runtimeClasses": "runtime_classes"}
-    if unknown := sorted(set(found) - set(names)):
+    if unknown := sorted(set(exemptions) - set(names)):
         raise ValueError(f"exemptions: unknown {', '.join(unknown)}")
-    return {ours: frozenset(map(str, found.get(theirs) or ())) for theirs, ours in names.items() if theirs in found}
+    return {
+        attribute: frozenset(map(str, exemptions.get(key) or ()))
+        for key, attribute in names.items()
+        if key in exemptions
+    }

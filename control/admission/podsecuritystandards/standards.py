@@ -1,9 +1,9 @@
 """The checks of the Pod Security Standards. Each takes a pod's metadata and spec and returns its violation.
 
 A check returns None, or its reason and the detail ("privileged", 'container "c" must not set …'). It belongs to a
-level; `restricted` runs the checks of both levels, but where one of its own goes further it overrides the baseline's.
-A check may be newer than the version that a namespace pins, or have looked at less then: `since` and `version` say
-so (minor versions; `LATEST` is the newest).
+level; `restricted` runs the checks of both levels, but where one of its own goes further it overrides the baseline's. A
+namespace may pin a minor version of Kubernetes (`LATEST` is the newest). Checks introduced after that version are
+skipped (`since`), and the others behave as they did then (`version`).
 
 Containers are looked at in this order: init, ordinary, ephemeral. The relaxations for pods with a user namespace of
 their own (hostUsers: false) are not applied.
@@ -27,7 +27,7 @@ Spec = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One check: from which minor version on it is made, and the check of the other level that it replaces."""
+    """One check. `since` is the minor version that introduced it, and `overrides` the baseline check that it replaces."""
 
     name: str
     level: str
@@ -36,19 +36,19 @@ class Check:
     overrides: str = ""
 
 
-# --- words ----------------------------------------------------------------------------------------------------------
+# --- messages -------------------------------------------------------------------------------------------------------
 
 
 def _join(names: Iterable[str]) -> str:
     return ", ".join(msgspec.json.encode(name).decode() for name in names)
 
 
-def _several(one: str, many: str, count: int) -> str:
-    return one if count == 1 else many
+def _pluralize(singular: str, plural: str, count: int) -> str:
+    return singular if count == 1 else plural
 
 
 def _named(noun: str, names: Sequence[str]) -> str:
-    return f"{_several(noun, noun + 's', len(names))} {_join(names)}"
+    return f"{_pluralize(noun, noun + 's', len(names))} {_join(names)}"
 
 
 # --- parts of a pod -------------------------------------------------------------------------------------------------
@@ -68,11 +68,13 @@ def _is_windows(spec: Spec) -> bool:
 
 
 def _setters(
-    spec: Spec, wrong: Callable[[Mapping[str, Any]], bool], *, pod_too: bool = True
+    spec: Spec, is_forbidden: Callable[[Mapping[str, Any]], bool], *, pod_too: bool = True
 ) -> tuple[list[str], list[str]]:
-    """Where a forbidden value is set, as messages name it ("pod", 'container "a"'), and the containers' names alone."""
-    containers = [str(one.get("name", "")) for one in _containers(spec) if wrong(_security(one))]
-    setters = ["pod"] if pod_too and wrong(_security(spec)) else []
+    """Return where a forbidden value is set: as phrases for a message ("pod", 'container "a"'), and as container names."""
+    containers = [
+        str(container.get("name", "")) for container in _containers(spec) if is_forbidden(_security(container))
+    ]
+    setters = ["pod"] if pod_too and is_forbidden(_security(spec)) else []
     if containers:
         setters.append(_named("container", containers))
     return setters, containers
@@ -86,26 +88,26 @@ _APPARMOR: Final = "container.apparmor.security.beta.kubernetes.io/"
 def _app_armor(metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     values: set[str] = set()
 
-    def wrong(security: Mapping[str, Any]) -> bool:
+    def is_forbidden(security: Mapping[str, Any]) -> bool:
         kind = (security.get("appArmorProfile") or {}).get("type", "RuntimeDefault")
         if kind in ("RuntimeDefault", "Localhost"):
             return False
         values.add(str(kind))
         return True
 
-    setters, _ = _setters(spec, wrong)
+    setters, _ = _setters(spec, is_forbidden)
     annotations = sorted(
         f"{key}={_join((value,))}"
         for key, value in (metadata.get("annotations") or {}).items()
         if key.startswith(_APPARMOR) and value not in ("", "runtime/default") and not value.startswith("localhost/")
     )
     if annotations:
-        setters.append(_several("annotation", "annotations", len(annotations)))
+        setters.append(_pluralize("annotation", "annotations", len(annotations)))
     if not setters:
         return None
-    shown = [*sorted(values), *annotations]
-    reason = _several("forbidden AppArmor profile", "forbidden AppArmor profiles", len(shown))
-    return reason, f"{' and '.join(setters)} must not set AppArmor profile type to {_join(shown)}"
+    details = [*sorted(values), *annotations]
+    reason = _pluralize("forbidden AppArmor profile", "forbidden AppArmor profiles", len(details))
+    return reason, f"{' and '.join(setters)} must not set AppArmor profile type to {_join(details)}"
 
 
 _DEFAULT_CAPABILITIES: Final = frozenset(
@@ -127,19 +129,19 @@ _DEFAULT_CAPABILITIES: Final = frozenset(
 )
 
 
-def _added(spec: Spec, allowed: frozenset[str]) -> tuple[list[str], list[str]]:
-    """Containers that add capabilities beyond `allowed`, and those capabilities."""
+def _added_capabilities(spec: Spec, allowed: frozenset[str]) -> tuple[list[str], list[str]]:
+    """Return the containers that add capabilities beyond `allowed`, and those capabilities."""
     names, extra = [], set()
     for container in _containers(spec):
-        more = set((_security(container).get("capabilities") or {}).get("add") or ()) - allowed
-        if more:
+        disallowed = set((_security(container).get("capabilities") or {}).get("add") or ()) - allowed
+        if disallowed:
             names.append(str(container.get("name", "")))
-            extra |= more
+            extra |= disallowed
     return names, sorted(extra)
 
 
 def _capabilities_baseline(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
-    names, extra = _added(spec, _DEFAULT_CAPABILITIES)
+    names, extra = _added_capabilities(spec, _DEFAULT_CAPABILITIES)
     if not names:
         return None
     message = f"{_named('container', names)} must not include {_join(extra)} in securityContext.capabilities.add"
@@ -152,7 +154,7 @@ def _host_namespaces(_metadata: Metadata, spec: Spec, _version: int) -> CheckRes
 
 
 def _host_path(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
-    names = [str(one.get("name", "")) for one in spec.get("volumes") or () if one.get("hostPath") is not None]
+    names = [str(volume.get("name", "")) for volume in spec.get("volumes") or () if volume.get("hostPath") is not None]
     return ("hostPath volumes", _named("volume", names)) if names else None
 
 
@@ -165,7 +167,7 @@ def _host_ports(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
             ports |= used
     if not names:
         return None
-    verb, noun = _several("uses", "use", len(names)), _several("hostPort", "hostPorts", len(ports))
+    verb, noun = _pluralize("uses", "use", len(names)), _pluralize("hostPort", "hostPorts", len(ports))
     return "hostPort", f"{_named('container', names)} {verb} {noun} {', '.join(sorted(ports))}"
 
 
@@ -183,8 +185,8 @@ def _host_handlers(_metadata: Metadata, spec: Spec, _version: int) -> CheckResul
                 hosts |= used
     if not names:
         return None
-    verb = _several("uses", "use", len(names))
-    noun = _several("probe or lifecycle host", "probe or lifecycle hosts", len(hosts))
+    verb = _pluralize("uses", "use", len(names))
+    noun = _pluralize("probe or lifecycle host", "probe or lifecycle hosts", len(hosts))
     return "probe or lifecycle host", f"{_named('container', sorted(names))} {verb} {noun} {_join(sorted(hosts))}"
 
 
@@ -197,14 +199,14 @@ def _privileged(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
 def _proc_mount(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     values: set[str] = set()
 
-    def wrong(security: Mapping[str, Any]) -> bool:
+    def is_forbidden(security: Mapping[str, Any]) -> bool:
         value = security.get("procMount")
         if value in (None, "", "Default"):
             return False
         values.add(str(value))
         return True
 
-    _, names = _setters(spec, wrong, pod_too=False)
+    _, names = _setters(spec, is_forbidden, pod_too=False)
     message = f"{_named('container', names)} must not set securityContext.procMount to {_join(sorted(values))}"
     return ("procMount", message) if names else None
 
@@ -217,7 +219,7 @@ def _selinux(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     types: set[str] = set()
     others: set[str] = set()
 
-    def wrong(security: Mapping[str, Any]) -> bool:
+    def is_forbidden(security: Mapping[str, Any]) -> bool:
         options = security.get("seLinuxOptions") or {}
         bad = set()
         if (kind := options.get("type") or "") not in allowed:
@@ -229,12 +231,15 @@ def _selinux(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
                 bad.add(name)
         return bool(bad)
 
-    setters, _ = _setters(spec, wrong)
+    setters, _ = _setters(spec, is_forbidden)
     if not setters:
         return None
-    shown = [_named("type", sorted(types))] if types else []
-    shown += [f"{name} may not be set" for name in ("user", "role") if name in others]
-    return "seLinuxOptions", f"{' and '.join(setters)} set forbidden securityContext.seLinuxOptions: {'; '.join(shown)}"
+    details = [_named("type", sorted(types))] if types else []
+    details += [f"{name} may not be set" for name in ("user", "role") if name in others]
+    return (
+        "seLinuxOptions",
+        f"{' and '.join(setters)} set forbidden securityContext.seLinuxOptions: {'; '.join(details)}",
+    )
 
 
 _SECCOMP_POD: Final = "seccomp.security.alpha.kubernetes.io/pod"
@@ -248,7 +253,7 @@ def _seccomp_baseline(metadata: Metadata, spec: Spec, version: int) -> CheckResu
 
 def _seccomp_annotations(metadata: Metadata, spec: Spec) -> CheckResult:
     annotations = metadata.get("annotations") or {}
-    keys = [_SECCOMP_POD, *(f"{_SECCOMP_CONTAINER}{one.get('name', '')}" for one in _containers(spec))]
+    keys = [_SECCOMP_POD, *(f"{_SECCOMP_CONTAINER}{container.get('name', '')}" for container in _containers(spec))]
     bad = sorted(
         {
             f"{key}={_join((annotations[key],))}"
@@ -258,25 +263,25 @@ def _seccomp_annotations(metadata: Metadata, spec: Spec) -> CheckResult:
             and not annotations[key].startswith("localhost/")
         }
     )
-    message = f"forbidden {_several('annotation', 'annotations', len(bad))} {', '.join(bad)}"
+    message = f"forbidden {_pluralize('annotation', 'annotations', len(bad))} {', '.join(bad)}"
     return ("seccompProfile", message) if bad else None
 
 
 def _seccomp_fields(spec: Spec) -> CheckResult:
     values: set[str] = set()
 
-    def wrong(security: Mapping[str, Any]) -> bool:
+    def is_forbidden(security: Mapping[str, Any]) -> bool:
         profile = security.get("seccompProfile")
         if profile is None or profile.get("type") in _GOOD_SECCOMP:
             return False
         values.add(str(profile.get("type", "")))
         return True
 
-    setters, _ = _setters(spec, wrong)
+    setters, _ = _setters(spec, is_forbidden)
     if not setters:
         return None
-    shown = f"{' and '.join(setters)} must not set securityContext.seccompProfile.type to {_join(sorted(values))}"
-    return "seccompProfile", shown
+    message = f"{' and '.join(setters)} must not set securityContext.seccompProfile.type to {_join(sorted(values))}"
+    return "seccompProfile", message
 
 
 _SYSCTLS: Final = {  # by the minor version that allowed them
@@ -300,14 +305,16 @@ _SYSCTLS: Final = {  # by the minor version that allowed them
 
 def _sysctls(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     allowed = {name for since, names in _SYSCTLS.items() if version >= since for name in names}
-    bad = [one.get("name", "") for one in _security(spec).get("sysctls") or () if one.get("name") not in allowed]
+    bad = [
+        sysctl.get("name", "") for sysctl in _security(spec).get("sysctls") or () if sysctl.get("name") not in allowed
+    ]
     return ("forbidden sysctls", ", ".join(bad)) if bad else None
 
 
 def _host_process(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     setters, _ = _setters(spec, lambda security: bool((security.get("windowsOptions") or {}).get("hostProcess")))
-    shown = f"{' and '.join(setters)} must not set securityContext.windowsOptions.hostProcess=true"
-    return ("hostProcess", shown) if setters else None
+    message = f"{' and '.join(setters)} must not set securityContext.windowsOptions.hostProcess=true"
+    return ("hostProcess", message) if setters else None
 
 
 # --- restricted -----------------------------------------------------------------------------------------------------
@@ -316,7 +323,7 @@ def _host_process(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult
 def _escalation(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     if version >= 25 and _is_windows(spec):
         return None
-    _, names = _setters(spec, lambda one: one.get("allowPrivilegeEscalation") is not False, pod_too=False)
+    _, names = _setters(spec, lambda security: security.get("allowPrivilegeEscalation") is not False, pod_too=False)
     message = f"{_named('container', names)} must set securityContext.allowPrivilegeEscalation=false"
     return ("allowPrivilegeEscalation != false", message) if names else None
 
@@ -325,11 +332,11 @@ def _capabilities_restricted(_metadata: Metadata, spec: Spec, version: int) -> C
     if version >= 25 and _is_windows(spec):
         return None
     keeping = [
-        str(one.get("name", ""))
-        for one in _containers(spec)
-        if "ALL" not in ((_security(one).get("capabilities") or {}).get("drop") or ())
+        str(container.get("name", ""))
+        for container in _containers(spec)
+        if "ALL" not in ((_security(container).get("capabilities") or {}).get("drop") or ())
     ]
-    adding, extra = _added(spec, frozenset(("NET_BIND_SERVICE",)))
+    adding, extra = _added_capabilities(spec, frozenset(("NET_BIND_SERVICE",)))
     messages = []
     if keeping:
         messages.append(f'{_named("container", keeping)} must set securityContext.capabilities.drop=["ALL"]')
@@ -362,10 +369,10 @@ def _volumes(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
             kinds.update(used or ["unknown"])
     if not names:
         return None
-    verb = _several("uses", "use", len(names))
+    verb = _pluralize("uses", "use", len(names))
     return "restricted volume types", (
         f"{_named('volume', names)} {verb} restricted volume "
-        f"{_several('type', 'types', len(kinds))} {_join(sorted(kinds))}"
+        f"{_pluralize('type', 'types', len(kinds))} {_join(sorted(kinds))}"
     )
 
 
@@ -375,9 +382,13 @@ def _non_root(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
         return "runAsNonRoot != true", f"{' and '.join(setters)} must not set securityContext.runAsNonRoot=false"
     if _security(spec).get("runAsNonRoot"):
         return None
-    names = [str(one.get("name", "")) for one in _containers(spec) if _security(one).get("runAsNonRoot") is None]
-    shown = f"pod or {_named('container', names)} must set securityContext.runAsNonRoot=true"
-    return ("runAsNonRoot != true", shown) if names else None
+    names = [
+        str(container.get("name", ""))
+        for container in _containers(spec)
+        if _security(container).get("runAsNonRoot") is None
+    ]
+    message = f"pod or {_named('container', names)} must set securityContext.runAsNonRoot=true"
+    return ("runAsNonRoot != true", message) if names else None
 
 
 def _user(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
@@ -391,12 +402,16 @@ def _seccomp_restricted(_metadata: Metadata, spec: Spec, version: int) -> CheckR
     explicit = _seccomp_fields(spec)
     if explicit is not None or _security(spec).get("seccompProfile") is not None:
         return explicit
-    names = [str(one.get("name", "")) for one in _containers(spec) if _security(one).get("seccompProfile") is None]
-    shown = (
+    names = [
+        str(container.get("name", ""))
+        for container in _containers(spec)
+        if _security(container).get("seccompProfile") is None
+    ]
+    message = (
         f"pod or {_named('container', names)} must set securityContext.seccompProfile.type to "
         '"RuntimeDefault" or "Localhost"'
     )
-    return ("seccompProfile", shown) if names else None
+    return ("seccompProfile", message) if names else None
 
 
 CHECKS: Final = (  # each level's in the order in which messages list them
@@ -422,10 +437,10 @@ CHECKS: Final = (  # each level's in the order in which messages list them
 
 
 def violations(level: str, version: int, metadata: Metadata, spec: Spec) -> list[tuple[str, str]]:
-    """A pod's violations of a level, as it was at a minor version: reasons and details."""
+    """Return the reason and detail of each violation of a level, as defined at a minor version."""
     if level == PRIVILEGED:
         return []
-    checks = [one for one in CHECKS if one.since <= version and (level == RESTRICTED or one.level == BASELINE)]
-    overridden = {one.overrides for one in checks}
-    found = (one.run(metadata, spec, version) for one in checks if one.name not in overridden)
-    return [one for one in found if one is not None]
+    checks = [check for check in CHECKS if check.since <= version and (level == RESTRICTED or check.level == BASELINE)]
+    overridden = {check.overrides for check in checks}
+    results = (check.run(metadata, spec, version) for check in checks if check.name not in overridden)
+    return [result for result in results if result is not None]

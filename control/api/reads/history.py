@@ -1,7 +1,6 @@
 """Reading the past through the API: the `at` option of reads, and the calls `Moment` and `History`.
 
-Any member answers: it first makes sure that it knows everything acknowledged so far. A store that does not keep history
-itself (an external one) refuses.
+Any member can serve them, after a read barrier. They are refused if the store is external and keeps no history.
 """
 
 from __future__ import annotations
@@ -29,48 +28,50 @@ class HistoryReader:
         self._context = context
 
     async def moment(self, request: pb.MomentRequest, _caller: Caller) -> pb.MomentResponse:
-        """Which revision was the newest at a point in time; anyone who was authenticated may ask."""
-        kept = self.kept()
-        found = await self.at(request.at or "0s")
+        """Return the newest revision at a point in time. Any authenticated caller may ask."""
+        retained = self.retained()
+        point = await self.at(request.at or "0s")
         return pb.MomentResponse(
-            revision=found.revision,
-            at=found.text,
+            revision=point.revision,
+            at=point.text,
             simulates_undo=True,
-            time=rfc3339_micro(found.time) if found.time is not None else "",
-            oldest_revision=kept.oldest,
-            oldest_time=_oldest_time(kept),
+            time=rfc3339_micro(point.time) if point.time is not None else "",
+            oldest_revision=retained.oldest,
+            oldest_time=_oldest_time(retained),
         )
 
     async def at(self, text: str) -> PointInTime:
-        """The point in time that a request's `at` means. Raises ApiError."""
-        kept = self.kept()
+        """Resolve a request's `at` to a point in time. Raises ApiError."""
+        retained = self.retained()
         try:
             parsed = point_in_time.parse(text, self._context.clock.now())
         except ValueError as error:
             raise bad_request(f"at: {error}") from None
         try:
             await self._context.barrier.wait()
-            return point_in_time.resolve(kept, parsed)
+            return point_in_time.resolve(retained, parsed)
         except point_in_time.TooEarlyError:
-            raise expired_before(text, kept.oldest, kept.since) from None
+            raise expired_before(text, retained.oldest, retained.since) from None
         except KeyError:
             newest = self._context.store.revision
-            if isinstance(parsed, int) and parsed <= newest:  # on etcd: it changed nothing of ours
+            if isinstance(parsed, int) and parsed <= newest:  # with etcd: the revision changed none of our keys
                 return PointInTime(parsed, text, None)
             raise bad_request(f"at: revision {parsed} does not exist yet: the latest revision is {newest}") from None
         except StoreError as error:
             raise from_store(error) from None
 
     def of_revision(self, revision: int) -> PointInTime:
-        """A revision as a point in time; its time is known only where the store keeps history, as far as that reaches."""
-        kept: History | None = getattr(self._context.store, "history", None)
+        """Return a revision as a point in time. Its time is known only if the revision is in the retained history."""
+        retained: History | None = getattr(self._context.store, "history", None)
         try:
-            return PointInTime(revision, str(revision), kept.cause_of(revision)[1] if kept is not None else None)
+            return PointInTime(
+                revision, str(revision), retained.cause_of(revision)[1] if retained is not None else None
+            )
         except (CompactedError, KeyError):
             return PointInTime(revision, str(revision), None)
 
     async def history(self, request: pb.HistoryRequest, caller: Caller) -> pb.HistoryResponse:
-        """What became of one object."""
+        """Return the change history of one object."""
         context = self._context
         resource = context.resource(request.type)
         if not request.name:
@@ -80,43 +81,43 @@ class HistoryReader:
         if request.limit < 0:
             raise bad_request(f"limit must not be negative: {request.limit}")
         context.require(caller, "get", resource, request.namespace, request.name)
-        kept = self.kept()
+        retained = self.retained()
         key = resource.key(request.namespace, request.name)
         try:
             await context.barrier.wait()
         except StoreError as error:
             raise from_store(error) from None
-        for write in kept.of(key, request.limit + 1 if request.limit else 0):
+        for write in retained.of(key, request.limit + 1 if request.limit else 0):
             if is_encrypted(write.kv.value):
                 raise ApiError(
                     "InternalError", f"{key} needs the encryption key {key_id(write.kv.value)}, which this member lacks"
                 )
         first = first_visible_revision(context, caller, "get", resource, request.namespace, request.name)
-        found, more = history.entries(kept, key, request.limit, first)
-        if not found:
+        entries, more = history.entries(retained, key, request.limit, first)
+        if not entries:
             raise not_found(resource.plural, request.name, group=resource.group)
         return pb.HistoryResponse(
-            entries=[_message(resource, key, entry) for entry in found],
-            oldest_revision=kept.oldest,
-            oldest_time=_oldest_time(kept),
+            entries=[_message(resource, key, entry) for entry in entries],
+            oldest_revision=retained.oldest,
+            oldest_time=_oldest_time(retained),
             more=more,
         )
 
-    def kept(self) -> History:
-        kept: History | None = getattr(self._context.store, "history", None)
-        if kept is None:
+    def retained(self) -> History:
+        retained: History | None = getattr(self._context.store, "history", None)
+        if retained is None:
             raise ApiError(
                 "MethodNotAllowed",
                 "this cluster's store does not keep a history of changes: past states can be read only by revision",
             )
-        return kept
+        return retained
 
 
 def _message(resource: Resource, key: str, entry: history.Entry) -> pb.HistoryEntry:
     write = entry.write
-    shown = None
+    object_message = None
     if entry.document is not None:
-        shown = object_of(resource, key, entry.document, write.kv.mod_revision, write.cause)
+        object_message = object_of(resource, key, entry.document, write.kv.mod_revision, write.cause)
     return pb.HistoryEntry(
         revision=write.kv.mod_revision,
         time=rfc3339_micro(write.time),
@@ -128,9 +129,9 @@ def _message(resource: Resource, key: str, entry: history.Entry) -> pb.HistoryEn
         ],
         changes=[pb.FieldChange(path=p, before=b, after=a) for p, b, a in history.as_strings(entry.changes)],
         before_forgotten=entry.before_forgotten,
-        object=shown,
+        object=object_message,
     )
 
 
-def _oldest_time(kept: History) -> str:
-    return rfc3339_micro(kept.since) if kept.since is not None else ""
+def _oldest_time(retained: History) -> str:
+    return rfc3339_micro(retained.since) if retained.since is not None else ""

@@ -36,17 +36,17 @@ from steersman.v1 import objects_pb2 as pb
 if TYPE_CHECKING:
     from control.api.virtual import Virtual
 
-# Subresources that show an object, or a part of it. Others are streams (log, exec, proxy) or acts (eviction, token):
-# permission to use those does not imply permission to read the whole object.
+# Subresources that return an object or a part of it. The others are streams (log, exec, proxy) or actions (eviction,
+# token), and permission to use them does not imply permission to read the whole object.
 READABLE_SUBRESOURCES = frozenset(("status", "scale", "ephemeralcontainers", "resize", "approval"))
-PAGE = 1_000  # objects read from the store at once: a few milliseconds, after which others get their turn
+PAGE = 1_000  # objects read from the store before yielding to the event loop: a few milliseconds
 # objects per batch of a watch's initial state: a cache and its subscribers need some 20 ms for this many pods
 WATCH_PAGE = 100
 # Larger lists are built in a thread. One limit is for lists that are re-encoded (kubectl asks for tables of 500),
 # the other for the rest.
 ENCODED, JOINED = 500, 5_000
 
-Page = tuple[Sequence[KeyValue], bool, int]  # objects, whether more follow, how many there are in all (0: not counted)
+Page = tuple[Sequence[KeyValue], bool, int]  # the objects, whether more follow, and how many remain (0: not counted)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ class Listing:
     revision: int
     continue_token: str = ""
     remaining: int = 0
-    point: PointInTime | None = None  # the past that was asked for
+    point: PointInTime | None = None  # set for a read of the past
 
 
 class ObjectReader:
@@ -66,7 +66,7 @@ class ObjectReader:
     def __init__(self, context: ApiContext) -> None:
         self._context = context
         self.history = HistoryReader(context)
-        # The resources that the last answer was made of, and that answer.
+        # The cached Kinds response, and the resources from which it was built.
         self._kinds: tuple[Sequence[Resource], pb.KindsResponse] = ((), pb.KindsResponse())
 
     async def get(self, request: pb.GetRequest, caller: Caller) -> pb.ObjectResponse:
@@ -98,7 +98,7 @@ class ObjectReader:
         point: PointInTime | None = None,
         stale_ok: bool = False,
     ) -> KeyValue:
-        """One object's stored bytes, now, as of a point in time, or (`stale_ok`) as this member knows it. Raises ApiError."""
+        """Return one stored object, now or at `point`. `stale_ok` skips the read barrier. Raises ApiError."""
         context = self._context
         if not name:
             raise bad_request(f"specify the name of the {resource.singular} to get")
@@ -126,17 +126,17 @@ class ObjectReader:
         return kv if resource.served_as_stored else (await conversion.states(resource, (kv,)))[0]
 
     async def list(self, request: pb.ListRequest, caller: Caller, *, verb: str = "list") -> pb.ListResponse:
-        """Read the objects that match, all at one revision; `verb`: for which the caller needs the right."""
+        """List the matching objects at one revision. The caller needs permission for `verb`."""
         return (await self.listed(request, caller, verb))[0]
 
     async def listed(
         self, request: pb.ListRequest, caller: Caller, verb: str = "list"
     ) -> tuple[pb.ListResponse, Sequence[KeyValue]]:
-        """The response to a list, and the stored objects in it (none of a virtual resource). Raises ApiError."""
+        """Return the response to a list, and the stored objects in it (none of a virtual resource). Raises ApiError."""
         resource = self._context.resource(request.type)
         if resource.virtual:
             return await self._virtual_list(resource, request, caller), ()
-        found = await self.collect(
+        listing = await self.collect(
             resource,
             request.namespace,
             caller,
@@ -149,14 +149,14 @@ class ObjectReader:
             verb=verb,
         )
         response = pb.ListResponse(
-            revision=found.revision, continue_token=found.continue_token, remaining=found.remaining
+            revision=listing.revision, continue_token=listing.continue_token, remaining=listing.remaining
         )
-        values = [kv.value for kv in found.kvs]
+        values = [kv.value for kv in listing.kvs]
 
         def fill() -> None:
             if request.as_table:
                 response.table = self.table(
-                    resource, values, revision=found.revision, following=response, point=found.point
+                    resource, values, revision=listing.revision, following=response, point=listing.point
                 )
             else:
                 response.items = array_of(values)
@@ -165,7 +165,7 @@ class ObjectReader:
             await asyncio.to_thread(fill)
         else:
             fill()
-        return response, found.kvs
+        return response, listing.kvs
 
     async def collect(
         self,
@@ -181,8 +181,9 @@ class ObjectReader:
         stale_ok: bool = False,
         verb: str = "list",
     ) -> Listing:
-        """The stored bytes of the objects that match, all at one revision; `verb`: for which the caller needs the
-        right. Raises ApiError.
+        """Return the matching stored objects at one revision. The caller needs permission for `verb`.
+
+        Raises ApiError.
         """
         context = self._context
         if limit < 0:
@@ -198,16 +199,18 @@ class ObjectReader:
         try:
             if token is None and point is None:
                 await self.prepare_index(resource, prefix, selection)
-            shown, after = await self._list_start(token, prefix, point, stale_ok=stale_ok)
+            list_revision, after = await self._list_start(token, prefix, point, stale_ok=stale_ok)
             is_past = point is not None or token is not None
-            if is_past and shown < first_visible_revision(context, caller, verb, resource, namespace, selection.name):
-                return Listing((), shown, point=point)
-            kvs, more, left = await self._collect(resource, prefix, selection, shown, after, limit)
+            if is_past and list_revision < first_visible_revision(
+                context, caller, verb, resource, namespace, selection.name
+            ):
+                return Listing((), list_revision, point=point)
+            kvs, more, remaining = await self._collect(resource, prefix, selection, list_revision, after, limit)
             if more and token is not None:
                 if token.revision == paging.LATEST:
-                    left = await self._count(prefix, shown, kvs[-1].key) if not selection else 0
+                    remaining = await self._count(prefix, list_revision, kvs[-1].key) if not selection else 0
                 else:
-                    left = max(0, token.left - len(kvs))
+                    remaining = max(0, token.left - len(kvs))
         except CompactedError as error:
             if token is not None:
                 raise _too_old(token, f"revisions {error.oldest} and newer are available") from None
@@ -219,13 +222,19 @@ class ObjectReader:
         except StoreError as error:
             raise from_store(error) from None
         if not more:
-            return Listing(kvs, shown, point=point)
-        return Listing(kvs, shown, paging.encode(shown, kvs[-1].key[len(prefix) :], left, begun), left, point)
+            return Listing(kvs, list_revision, point=point)
+        return Listing(
+            kvs,
+            list_revision,
+            paging.encode(list_revision, kvs[-1].key[len(prefix) :], remaining, begun),
+            remaining,
+            point,
+        )
 
     # --- virtual resources ---
 
     async def virtual_get(self, resource: Resource, namespace: str, name: str, caller: Caller) -> dict[str, Any]:
-        """One object of a virtual resource. Raises ApiError."""
+        """Return one object of a virtual resource. Raises ApiError."""
         check_namespace(resource, namespace)
         self._context.require(caller, "get", resource, namespace, name)
         return await virtual_of(self._context, resource).get(namespace, name, caller)
@@ -233,7 +242,7 @@ class ObjectReader:
     async def virtual_list(
         self, resource: Resource, namespace: str, caller: Caller, selection: Selection
     ) -> builtins.list[dict[str, Any]]:
-        """The objects of a virtual resource. Raises ApiError."""
+        """Return the objects of a virtual resource. Raises ApiError."""
         self._context.require(caller, "list", resource, namespace, selection.name, selection=selection)
         return await virtual_of(self._context, resource).list(namespace, caller, selection)
 
@@ -267,7 +276,7 @@ class ObjectReader:
         following: pb.ListResponse | None = None,
         point: PointInTime | None = None,
     ) -> bytes:
-        """A meta.k8s.io/v1 Table of objects; ages are as of the point in time shown."""
+        """Return a meta.k8s.io/v1 Table of objects; ages are as of the point in time shown."""
         documents = [msgspec.json.decode(value) for value in values]
         table: dict[str, Any] = registry.table(
             resource,
@@ -282,14 +291,14 @@ class ObjectReader:
         return msgspec.json.encode(table)
 
     async def kinds(self, _request: pb.KindsRequest, _caller: Caller) -> pb.KindsResponse:
-        """The kinds that are served; anyone who was authenticated may ask."""
+        """Return the kinds that are served; anyone who was authenticated may ask."""
         resources = self._context.registry.resources
         if self._kinds[0] is not resources:
             self._kinds = resources, pb.KindsResponse(kinds=map(_kind_info, resources))
         return self._kinds[1]
 
     async def schema(self, request: pb.SchemaRequest, _caller: Caller) -> pb.SchemaResponse:
-        """A kind's schema and those that it refers to; anyone who was authenticated may ask."""
+        """Return a kind's schema and those that it refers to; anyone who was authenticated may ask."""
         resource = self._context.resource(request.type)
         schemas = await asyncio.to_thread(component_schemas, resource)
         return pb.SchemaResponse(kind=_kind_info(resource), root=definition_name(resource), schemas=schemas)
@@ -297,21 +306,25 @@ class ObjectReader:
     async def pages(
         self, resource: Resource, prefix: str, selection: Selection, revision: int
     ) -> AsyncIterator[Sequence[KeyValue]]:
-        """All matching objects at a revision, page by page: for watches that begin with the present state."""
-        after, turn = "", TimeSlice(self._context.clock)
+        """Yield all matching objects at a revision in pages, for a watch's initial state."""
+        after, time_slice = "", TimeSlice(self._context.clock)
         while True:
             kvs, more, _ = await self._collect(resource, prefix, selection, revision, after, PAGE)
             for start in range(0, len(kvs), WATCH_PAGE):
                 yield kvs[start : start + WATCH_PAGE]
-                # Inside a member nothing else lets others have their turn here, and a new leader whose caches read 100,000
-                # objects in one go would be silent for so long that the others elect another.
-                await turn.over()
+                # For in-process clients, nothing else yields to the event loop. A new leader whose caches read 100,000
+                # objects without a pause would be silent for so long that the other members would elect another leader.
+                await time_slice.over()
             if not more:
                 return
             after = kvs[-1].key
 
     async def prepare_index(self, resource: Resource, prefix: str, selection: Selection) -> None:
-        """Call before choosing a list's revision: an index only covers the newest one, and building it takes a while."""
+        """Update the index that a list will use.
+
+        Call this before choosing the list's revision: an index covers only the newest revision, and takes time to
+        build.
+        """
         if selection and selection.index_term() is not None and not _names_one_key(resource, prefix, selection):
             await self._context.indexed(resource)
 
@@ -323,7 +336,7 @@ class ObjectReader:
                 raise FutureRevisionError(f"{revision}, current: {self._context.store.revision}")
 
     async def _point_in_time(self, at: str, revision: int) -> PointInTime | None:
-        """The past that a request asks for; None: it asks for the present. Raises ApiError."""
+        """Return the point in time that a request asks for, or None for the present. Raises ApiError."""
         if at:
             if revision:
                 raise bad_request("specify either a revision or a time (at), not both")
@@ -339,7 +352,7 @@ class ObjectReader:
     async def _list_start(
         self, token: paging.Token | None, prefix: str, point: PointInTime | None, *, stale_ok: bool
     ) -> tuple[int, str]:
-        """The revision to show, and the key after which to begin."""
+        """Return the revision to list at, and the key after which to start."""
         if token is not None and token.revision != paging.LATEST:
             await self.reached(token.revision)
             return token.revision, prefix + token.after
@@ -359,32 +372,32 @@ class ObjectReader:
         if not selection:
             if not limit or limit > PAGE:
                 return await self._collect_all(resource, prefix, revision, after, limit)
-            found = await store.range(prefix, revision=revision, limit=limit, after=after)
+            page = await store.range(prefix, revision=revision, limit=limit, after=after)
             # `count` covers the whole prefix: the first page knows how many remain, and the token passes that on.
-            left = found.count - len(found.kvs) if not after else 0
-            return await conversion.states(resource, found.kvs), found.more, left if found.more else 0
+            remaining = page.count - len(page.kvs) if not after else 0
+            return await conversion.states(resource, page.kvs), page.more, remaining if page.more else 0
         if _names_one_key(resource, prefix, selection):
             key = prefix + selection.name
             kv = await store.get(key, revision) if key > after else None
             kvs = await conversion.states(resource, (kv,)) if kv is not None else ()
             return [kv for kv in kvs if selection.matches(key, kv.value)], False, 0
         matching: builtins.list[KeyValue] = []
-        turn = TimeSlice(self._context.clock)
+        time_slice = TimeSlice(self._context.clock)
         size = min(limit + 1, PAGE) if limit else PAGE  # one extra item shows whether more follow
         while True:
-            chosen, after = await self._select(resource, prefix, selection, revision, after, size)
-            matching += chosen
+            matches, after = await self._select(resource, prefix, selection, revision, after, size)
+            matching += matches
             if limit and len(matching) > limit:
                 return matching[:limit], True, 0
             if not after:
                 return matching, False, 0
             size = PAGE
-            await turn.over()
+            await time_slice.over()
 
     async def _select(
         self, resource: Resource, prefix: str, selection: Selection, revision: int, after: str, size: int
     ) -> tuple[Sequence[KeyValue], str]:
-        """The matches among the next `size` candidates, and the key to continue after (empty at the end)."""
+        """Return the matches among the next `size` candidates, and the key to continue after (empty at the end)."""
         store, index, term = self._context.store, self._context.index, selection.index_term()
         kvs: Sequence[KeyValue]
         if index is not None and term is not None and revision == store.revision:
@@ -393,30 +406,30 @@ class ObjectReader:
             if selection.has_one_requirement:
                 return kvs, last
         else:
-            found = await store.range(prefix, revision=revision, limit=size, after=after)
-            kvs, last = await conversion.states(resource, found.kvs), found.kvs[-1].key if found.more else ""
+            page = await store.range(prefix, revision=revision, limit=size, after=after)
+            kvs, last = await conversion.states(resource, page.kvs), page.kvs[-1].key if page.more else ""
         return [kv for kv in kvs if selection.matches(kv.key, kv.value)], last
 
     async def _collect_all(self, resource: Resource, prefix: str, revision: int, after: str, limit: int) -> Page:
         collected: builtins.list[KeyValue] = []
         while True:
             size = min(PAGE, limit - len(collected)) if limit else PAGE
-            found = await self._context.store.range(prefix, revision=revision, limit=size, after=after)
-            collected += await conversion.states(resource, found.kvs)
-            if not found.more or len(collected) == limit:
-                return collected, found.more, found.count - len(collected) if found.more else 0
-            after = found.kvs[-1].key
+            page = await self._context.store.range(prefix, revision=revision, limit=size, after=after)
+            collected += await conversion.states(resource, page.kvs)
+            if not page.more or len(collected) == limit:
+                return collected, page.more, page.count - len(collected) if page.more else 0
+            after = page.kvs[-1].key
             await asyncio.sleep(0)
 
     async def _count(self, prefix: str, revision: int, after: str) -> int:
-        """How many objects follow a key: a walk, for the rare list that goes on at another revision."""
+        """Count the objects after a key by scanning. Only a list that continues at another revision needs this."""
         count = 0
         while True:
-            found = await self._context.store.range(prefix, revision=revision, limit=PAGE, after=after)
-            count += len(found.kvs)
-            if not found.more:
+            page = await self._context.store.range(prefix, revision=revision, limit=PAGE, after=after)
+            count += len(page.kvs)
+            if not page.more:
                 return count
-            after = found.kvs[-1].key
+            after = page.kvs[-1].key
             await asyncio.sleep(0)
 
 
@@ -440,11 +453,11 @@ def _kind_info(resource: Resource) -> pb.KindInfo:
 
 
 def virtual_of(context: ApiContext, resource: Resource) -> Virtual:
-    """The handler of a virtual resource. Raises ApiError."""
-    found = context.virtuals.get(resource.prefix)
-    if found is None:
+    """Return the handler of a virtual resource. Raises ApiError."""
+    handler = context.virtuals.get(resource.prefix)
+    if handler is None:
         raise ApiError("ServiceUnavailable", f"{resource.qualified} are not served by this member", retry_after=1)
-    return found
+    return handler
 
 
 def check_namespace(resource: Resource, namespace: str) -> None:
@@ -457,21 +470,21 @@ def check_namespace(resource: Resource, namespace: str) -> None:
 
 
 def unknown_subresource(resource: Resource, name: str, subresource: str) -> ApiError:
-    """The refusal of a subresource that the kind does not have."""
-    known = ", ".join(resource.subresources) or "none"
+    """Return the refusal of a subresource that the kind does not have."""
+    available = ", ".join(resource.subresources) or "none"
     return ApiError(
         "NotFound",
-        f'{resource.qualified} "{name}" has no subresource "{subresource}" (available: {known})',
+        f'{resource.qualified} "{name}" has no subresource "{subresource}" (available: {available})',
         group=resource.group,
         kind=resource.plural,
         name=name,
     )
 
 
-def _too_old(token: paging.Token, why: str) -> ApiError:
-    """The error for a list that cannot be continued at its revision."""
+def _too_old(token: paging.Token, reason: str) -> ApiError:
+    """Return the error for a list that cannot be continued at its revision."""
     return expired(
-        f"The provided continue parameter is too old to display a consistent list result ({why}). Start a new list "
+        f"The provided continue parameter is too old to display a consistent list result ({reason}). Start a new list "
         "without it, or use the continue token of this response: the remaining pages may then reflect objects "
         "created, modified or deleted since the first page",
         continue_token=paging.encode(paging.LATEST, token.after),

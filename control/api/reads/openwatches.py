@@ -50,7 +50,7 @@ class OpenWatches:
 
     async def _end_forbidden(self) -> None:
         for key, (caller, access, end) in tuple(self._watches.items()):
-            why = self._context.authorizer.refusal(caller, access)
-            if why is not None:
+            reason = self._context.authorizer.refusal(caller, access)
+            if reason is not None:
                 self.release(key)
-                await end(denied(caller, access, why))
+                await end(denied(caller, access, reason))

@@ -1,9 +1,9 @@
 """Continue tokens: where a list continues, and the revision that all of its pages show.
 
-A token is opaque to clients, but needs no secret: it grants nothing that a fresh list would not, so it is only checked for
-being well-formed. It holds the key after which the next page begins, relative to the listed prefix, and how many objects
-follow. Its revision may be LATEST: the one of the page that it leads to. Such a token is returned in the error for one
-whose revision was compacted, for clients that would rather see the rest at another revision than start over.
+A token is opaque to clients, but needs no secret: it grants nothing that a fresh list would not, so it is only checked
+for being well-formed. It holds the key after which the next page begins, relative to the listed prefix, and how many
+objects follow. A token with the revision LATEST continues at the newest revision. The error for an expired token
+contains such a token, for clients that prefer an inconsistent list to starting over.
 
 A list can be continued for TOKEN_LIFETIME_S, though the store remembers longer (`--history-age`). A client that pages more slowly
 gets the same error that Kubernetes gives for a compacted revision.
@@ -21,8 +21,13 @@ from steersman.errors import bad_request
 
 
 class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """`revision` of the whole list, the last key that was delivered, without the prefix, the number `left` (0: not
-    known), and when the list was `begun`, in Unix seconds.
+    """A decoded continue token.
+
+    Attributes:
+        revision: the revision of all pages.
+        after: the last delivered key, without the listed prefix.
+        left: the number of remaining objects, or 0 if unknown.
+        begun: when the list started, in Unix seconds.
     """
 
     version: int
@@ -33,7 +38,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 LATEST: Final = -1
-TOKEN_LIFETIME_S: Final = 300  # Kubernetes forgets within 5 to 10 minutes
+TOKEN_LIFETIME_S: Final = 300  # Kubernetes compacts a revision after 5 to 10 minutes
 _VERSION = 3
 _decoder = msgspec.json.Decoder(Token)
 
@@ -48,7 +53,7 @@ def decode(text: str) -> Token:
     """Read a token.
 
     Raises:
-        ApiError: 400, it is not one of ours.
+        ApiError: 400 if it is malformed or has another version.
     """
     try:
         token = _decoder.decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))

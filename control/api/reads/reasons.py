@@ -1,6 +1,6 @@
 """The calls `Why`, `Changes` and `Trace`: explain an object's state, list users' changes and trace their effects.
 
-The rules (`control.insight`) run in a thread; what they read is read in the event loop, with the caller's own rights.
+The rules (`control.insight`) run in a thread. Their reads run in the event loop, with the caller's own rights.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ R = TypeVar("R")
 USAGE_TIMEOUT_S: Final = 1.0  # for the leader's metrics; an answer is useful without them
 OVERVIEW_TIMEOUT_S: Final = 15.0  # half of a client's default timeout
 CHANGES: Final = 20
-THREADS: Final = 16  # of their own: rules wait for nodes, and must not occupy the event loop's default pool
+THREADS: Final = 16  # a separate pool: rules wait for nodes, and must not occupy the event loop's default pool
 
 
 class ReasonReader:
     """Serves `Why`, `Changes` and `Trace`.
 
     Attributes:
-        open_stream: opens a stream to a node's agent; None: nobody here can.
+        open_stream: opens a stream to a node's agent, or None if agents are not reachable.
     """
 
     def __init__(self, context: ApiContext, history: HistoryReader) -> None:
@@ -60,7 +60,7 @@ class ReasonReader:
         self.open_stream: OpenStream | None = None
 
     async def why(self, request: pb.WhyRequest, caller: Caller) -> pb.WhyResponse:
-        """Why an object is as it is, or a request is refused."""
+        """Explain an object's state, a URL or a refused request, or list all problems."""
         if request.url:
             return pb.WhyResponse(json=(await self._url(request, caller)).encode())
         if not request.HasField("type"):
@@ -83,28 +83,28 @@ class ReasonReader:
         since = (await self._history.at(request.since)).revision if request.since else 0
         view = self._view(caller, point, present=not request.at)
         ask = partial(why.answer, since=since, client=request.client)
-        answer = await self.reasoned(ask, view, resource, request.namespace, request.name)
+        answer = await self.run_rule(ask, view, resource, request.namespace, request.name)
         return pb.WhyResponse(json=answer.encode())
 
     async def _url(self, request: pb.WhyRequest, caller: Caller) -> Answer:
-        """What happens to a request for a URL."""
+        """Explain how a request for a URL is routed."""
         if request.at or request.since or request.client:
             raise bad_request("a URL is followed now, from the nodes: it takes no earlier time and no client")
         try:
             url = Url.parse(request.url)
         except ValueError as error:
             raise bad_request(f"invalid URL {request.url!r}: {error}") from None
-        return await self.reasoned(why.answer_url, await self.view(caller), url, request.namespace or "default")
+        return await self.run_rule(why.answer_url, await self.view(caller), url, request.namespace or "default")
 
     async def _overview(self, request: pb.WhyRequest, caller: Caller) -> Answer:
-        """Everything that is wrong."""
+        """List all problems."""
         if request.name or request.since or request.client or request.verb or request.refusal:
             raise bad_request("specify an object: only a namespace and a time apply to the list of all problems")
         view = self._view(caller, await self._history.at(request.at or "0s"), present=not request.at)
         backups = await backup_schedule.findings(self._context, caller, view.revision, view.now)
         clock = self._context.clock
         deadline = clock.monotonic() + OVERVIEW_TIMEOUT_S
-        return await self.reasoned(
+        return await self.run_rule(
             overview.answer, view, request.namespace, lambda: clock.monotonic() > deadline, backups
         )
 
@@ -124,7 +124,7 @@ class ReasonReader:
         return cache(lambda namespace, log: asyncio.run_coroutine_threadsafe(read(namespace, log), loop).result())
 
     async def _refusal(self, resource: Resource, request: pb.WhyRequest, caller: Caller) -> Answer:
-        """Whether a caller may do something, or what is behind a refusal."""
+        """Explain whether a caller may perform a verb, or why a request was refused."""
         message = request.refusal
         if not message:
             scope = request.namespace if resource.namespaced else ""
@@ -132,71 +132,77 @@ class ReasonReader:
             refusal = self._context.authorizer.refusal(caller, access)
             message = denied(caller, access, refusal).message if refusal is not None else ""
         view = await self.view(caller.behind or caller)  # with --as, the reader is the user who impersonates
-        return await self.reasoned(
+        return await self.run_rule(
             why.refused, view, resource, request.namespace, request.name, request.verb or "write", message
         )
 
     async def changes(self, request: pb.ChangesRequest, caller: Caller) -> pb.ChangesResponse:
-        """What people changed lately, as far as the caller may see the objects."""
+        """List users' recent changes to the objects that the caller may read."""
         if request.limit < 0:
             raise bad_request(f"limit must not be negative: {request.limit}")
         view = await self.view(caller)
-        found = await self.reasoned(changes.recent, view, request.limit or CHANGES, request.namespace)
-        return pb.ChangesResponse(json=msgspec.json.encode(found))
+        recent = await self.run_rule(changes.recent, view, request.limit or CHANGES, request.namespace)
+        return pb.ChangesResponse(json=msgspec.json.encode(recent))
 
     async def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
-        """What a change led to."""
+        """Return the effects of a change."""
         view = await self.view(caller)
-        found = await self.change(view, request.change, caller)
-        named = request.change
-        subject = self._context.resource(named.type).key(named.namespace, named.name) if named.HasField("type") else ""
-        return pb.TraceResponse(json=(await self.reasoned(trace.trace, view, found, subject)).encode())
+        change = await self.change(view, request.change, caller)
+        change_name = request.change
+        subject = (
+            self._context.resource(change_name.type).key(change_name.namespace, change_name.name)
+            if change_name.HasField("type")
+            else ""
+        )
+        return pb.TraceResponse(json=(await self.run_rule(trace.trace, view, change, subject)).encode())
 
-    async def change(self, view: View, named: pb.ChangeName, caller: Caller) -> Change:
-        """The change that a request names. Raises ApiError."""
-        revision = named.revision
-        if named.HasField("type"):
-            resource = self._context.resource(named.type)
-            self._context.require(caller, "get", resource, named.namespace, named.name)
-            revision = await self.reasoned(_last, view, resource, named.namespace, named.name)
+    async def change(self, view: View, change_name: pb.ChangeName, caller: Caller) -> Change:
+        """Return the change that a request names. Raises ApiError."""
+        revision = change_name.revision
+        if change_name.HasField("type"):
+            resource = self._context.resource(change_name.type)
+            self._context.require(caller, "get", resource, change_name.namespace, change_name.name)
+            revision = await self.run_rule(
+                _last_change_revision, view, resource, change_name.namespace, change_name.name
+            )
             if not revision:
-                raise not_found(resource.plural, named.name, group=resource.group)
+                raise not_found(resource.plural, change_name.name, group=resource.group)
         if revision <= 0:
             raise bad_request("specify a change, by the revision of one of its writes or by an object")
-        found = await self.reasoned(changes.change, view, revision)
+        change = await self.run_rule(changes.change, view, revision)
         if (
-            found is None
-            or self._predates_namespace(view, found, caller)
-            or not await self.reasoned(changes.is_visible, view, found, revision)
+            change is None
+            or self._predates_namespace(view, change, caller)
+            or not await self.run_rule(changes.is_visible, view, change, revision)
         ):
             raise ApiError(
                 "NotFound",
                 f"revision {revision} cannot be traced to a user's change in the retained history: run `steer "
                 "history` without an object to list the changes",
             )
-        return found
+        return change
 
     def _predates_namespace(self, view: View, change: Change, caller: Caller) -> bool:
         """Whether a change wrote only to earlier incarnations of namespaces, which the caller may not see."""
         hidden = [
-            write.revision < first_visible_revision(self._context, caller, "get", *place)
+            write.revision < first_visible_revision(self._context, caller, "get", *location)
             for write in change.writes
-            for place in map(view.place_of, write.keys)
-            if place is not None
+            for location in map(view.place_of, write.keys)
+            if location is not None
         ]
         return bool(hidden) and all(hidden)
 
     async def view(self, caller: Caller) -> View:
-        """The present, as a caller may see it."""
+        """Return a view of the current state with the caller's permissions."""
         return self._view(caller, await self._history.at("0s"), present=True)
 
     async def unrestricted_view(self) -> View:
-        """The present, with all objects. Nothing from it may reach a caller unchecked."""
-        source = self._everything((await self._history.at("0s")).revision)
+        """Return a view of all current objects. Nothing from it may reach a caller unchecked."""
+        source = self._unrestricted_source((await self._history.at("0s")).revision)
         return View(source, self._context.registry, self._context.clock.now())
 
-    def _everything(self, revision: int) -> LoopSource:
-        state = StateSource(self._history.kept(), None, lambda *_: True, revision, lambda: 0)
+    def _unrestricted_source(self, revision: int) -> LoopSource:
+        state = StateSource(self._history.retained(), None, lambda *_: True, revision, lambda: 0)
         return LoopSource(state, asyncio.get_running_loop())
 
     def _view(self, caller: Caller, point: PointInTime, *, present: bool) -> View:
@@ -205,21 +211,21 @@ class ReasonReader:
 
         audited: set[Access] = set()
 
-        def may(verb: str, wanted: Resource, namespace: str, name: str) -> bool:
-            scope = namespace if wanted.namespaced else ""
-            access = Access(verb, wanted.group, wanted.plural, scope, name)
+        def is_allowed(verb: str, resource: Resource, namespace: str, name: str) -> bool:
+            scope = namespace if resource.namespaced else ""
+            access = Access(verb, resource.group, resource.plural, scope, name)
             if context.authorizer.refusal(caller, access) is not None:
                 return False
             # Only Secrets: one answer reads hundreds of other objects, which would flood the log.
-            if (wanted.group, wanted.plural) == ("", "secrets") and access not in audited:
+            if (resource.group, resource.plural) == ("", "secrets") and access not in audited:
                 audited.add(access)
-                audit.note_read(caller, verb, wanted, namespace, name)
+                audit.note_read(caller, verb, resource, namespace, name)
             return True
 
         state = StateSource(
-            self._history.kept(),
+            self._history.retained(),
             context.index,
-            may,
+            is_allowed,
             point.revision,
             lambda: context.store.revision,
             partial(first_visible_revision, context, caller),
@@ -231,14 +237,14 @@ class ReasonReader:
 
         link = None
         if present and self.open_stream is not None:
-            link = AgentLink(context, caller, self.open_stream, self._everything(point.revision))
+            link = AgentLink(context, caller, self.open_stream, self._unrestricted_source(point.revision))
         view = View(LoopSource(state, loop), context.registry, now, measure if present else None, Inspector(link))
         if present:
             view.read_log = self._log_reader(caller)
         return view
 
     async def _claim_usage(self, namespace: str, name: str, caller: Caller) -> dict[str, Any] | None:
-        """A claim's metrics, if there are any and the caller may read them."""
+        """Return a claim's metrics, if there are any and the caller may read them."""
         try:
             self._context.require(caller, "get", CLAIM_METRICS, namespace, name)
             metrics = self._context.virtuals.get(CLAIM_METRICS.prefix)
@@ -247,8 +253,8 @@ class ReasonReader:
         except (ApiError, TimeoutError):
             return None
 
-    async def reasoned(self, rule: Callable[..., R], *arguments: Any) -> R:
-        """What a rule finds, in a thread. Raises ApiError."""
+    async def run_rule(self, rule: Callable[..., R], *arguments: Any) -> R:
+        """Run a rule in a thread, and return its result. Raises ApiError."""
         try:
             in_context = partial(contextvars.copy_context().run, rule, *arguments)
             return await asyncio.get_running_loop().run_in_executor(self._threads, in_context)
@@ -256,10 +262,10 @@ class ReasonReader:
             raise from_store(error) from None
 
 
-def _last(view: View, resource: Resource, namespace: str, name: str) -> int:
-    """The revision of the last change that a person made of an object, or of what it came from; 0: there is none."""
-    found = story.author(view, resource, namespace, name)
-    if found is not None:
-        return found.revision
+def _last_change_revision(view: View, resource: Resource, namespace: str, name: str) -> int:
+    """Return the revision of the last user change behind an object. Fall back to its last write, and then to 0."""
+    change = story.author(view, resource, namespace, name)
+    if change is not None:
+        return change.revision
     writes = view.writes(resource, namespace, name)
     return writes[-1].kv.mod_revision if writes else 0

@@ -40,8 +40,8 @@ ADDED, MODIFIED, DELETED, BOOKMARK = (
 )
 
 
-# Messages are kept for the next watcher, few and shortly: watchers of a change are woken together, and a message may be
-# large.
+# Messages are cached for other watchers of the same change, which wake at the same time. The cache is small and
+# short-lived, because a message may be large.
 CACHED_MESSAGES, CACHED_S = 8, 0.1
 
 
@@ -55,15 +55,15 @@ class WatchReader:
         self._messages: dict[tuple[str, str, int], tuple[Sequence[Change], pb.WatchResponse]] = {}
 
     async def watch(self, request: pb.WatchRequest, caller: Caller) -> AsyncGenerator[pb.WatchResponse, None]:
-        """Follow the objects that match."""
+        """Stream the changes of the matching objects."""
         resource = self._context.resource(request.type)
         selection = Selection(resource, request.label_selector, request.field_selector)
         tables = self._reads if request.as_table else None
-        following = await self.follow(
+        stream = await self.follow(
             resource, request.namespace, caller, selection, after=request.revision, initial=not request.revision
         )
-        async with aclosing(following):
-            async for batch in following:
+        async with aclosing(stream):
+            async for batch in stream:
                 if batch.changes or batch.initial is not None or request.bookmarks:
                     yield _response(resource, batch, tables) if tables is not None else self._response(resource, batch)
 
@@ -73,16 +73,16 @@ class WatchReader:
         """
         if not batch.changes or batch.initial is not None:
             return _response(resource, batch, None)
-        at = (resource.api_version, batch.changes[0].key, batch.revision)
-        cached = self._messages.get(at)
-        if cached is not None and cached[0] == batch.changes:  # quick: what they hold is the same
+        cache_key = (resource.api_version, batch.changes[0].key, batch.revision)
+        cached = self._messages.get(cache_key)
+        if cached is not None and cached[0] == batch.changes:  # cheap: both hold the same bytes objects
             return cached[1]
         if len(self._messages) >= CACHED_MESSAGES:
             self._messages.clear()
         if not self._messages:
             asyncio.get_running_loop().call_later(CACHED_S, self._messages.clear)
         response = _response(resource, batch, None)
-        self._messages[at] = batch.changes, response
+        self._messages[cache_key] = batch.changes, response
         return response
 
     async def follow(
@@ -95,10 +95,10 @@ class WatchReader:
         after: int = 0,
         initial: bool = False,
     ) -> WatchStream:
-        """What happens to the objects that match, from the revision after `after` (0: from now); close it when done.
+        """Start a watch after revision `after`, or from now if it is 0. Close the stream when done.
 
-        `initial`: begin with the present state, one no older than `after`. Batches without changes report the store's
-        progress. Raises ApiError, as does iterating.
+        With `initial`, the stream begins with the current state, which is no older than `after`. Batches without
+        changes report the store's progress. Raises ApiError, as does iterating.
         """
         context = self._context
         if after < 0:
@@ -119,16 +119,16 @@ class WatchReader:
             changes: Any = context.store.watch(prefix, revision)
         except StoreError as error:
             raise from_store(error) from None
-        present = self._initial(resource, prefix, selection, revision) if initial else None
-        stream = WatchStream(resource, changes, present, selection, self.open.release)
+        initial_state = self._initial(resource, prefix, selection, revision) if initial else None
+        stream = WatchStream(resource, changes, initial_state, selection, self.open.release)
         if not caller.is_member and not caller.node:
             self.open.hold(stream, OpenWatch(caller, access, stream.end))
-            if (why := context.authorizer.refusal(caller, access)) is not None:  # roles changed while it started
-                await stream.end(denied(caller, access, why))
+            if (reason := context.authorizer.refusal(caller, access)) is not None:  # roles changed while it started
+                await stream.end(denied(caller, access, reason))
         return stream
 
     async def _start(self, revision: int, *, initial: bool) -> int:
-        """The revision after which events follow; a member that lags catches up with its client first."""
+        """Return the revision after which events follow; a member that lags catches up with its client first."""
         store = self._context.store
         if not revision or revision > store.revision:
             await self._context.barrier.wait()
@@ -148,9 +148,7 @@ class WatchReader:
 
 
 class Change(NamedTuple):
-    """One change as a selector sees it: `kind` is ADDED, MODIFIED or DELETED, `value` the stored bytes (of DELETED:
-    the last).
-    """
+    """One change as a selector sees it. `value` is the stored object, or its last state if `kind` is DELETED."""
 
     kind: pb.WatchEvent.Kind.ValueType
     key: str
@@ -160,10 +158,10 @@ class Change(NamedTuple):
 
 
 class Batch(NamedTuple):
-    """Changes of whole revisions; everything up to `revision` was delivered when `initial` is not False.
+    """The changes of whole revisions, or one page of a watch's initial state.
 
-    `initial`: of the present state with which a watch begins: whether this is its last part; None: changes that
-    happened.
+    `initial` is None for changes, True for the last page of the initial state, and False for its earlier pages. Unless
+    it is False, everything up to `revision` has been delivered.
     """
 
     changes: Sequence[Change]
@@ -172,13 +170,13 @@ class Batch(NamedTuple):
 
 
 class WatchStream:
-    """A watch under way, in batches."""
+    """An open watch, which yields batches."""
 
     def __init__(
         self,
         resource: Resource,
         changes: Any,
-        present: AsyncIterator[Batch] | None,
+        initial_state: AsyncIterator[Batch] | None,
         selection: Selection,
         on_close: Callable[[WatchStream], None],
     ) -> None:
@@ -186,7 +184,7 @@ class WatchStream:
         self._error: ApiError | None = None
         self._resource = resource
         self._changes = changes
-        self._present = present
+        self._present = initial_state
         self._selection = selection
 
     async def __aiter__(self) -> AsyncGenerator[Batch, None]:
@@ -208,12 +206,12 @@ class WatchStream:
         self._changes.forward(take)
 
     async def end(self, error: ApiError) -> None:
-        """End it from outside: its reader gets an error instead of further changes."""
+        """End the watch, so that its reader gets an error instead of further changes."""
         self._error = error
         await self.aclose()
 
     async def aclose(self) -> None:
-        """End it."""
+        """Close the watch."""
         self._on_close(self)
         await self._changes.aclose()
 
@@ -223,7 +221,7 @@ def _present(kvs: Sequence[KeyValue]) -> list[Change]:
 
 
 def changes_of(batch: EventBatch, selection: Selection) -> list[Change]:
-    """The changes of a batch as the selector sees them."""
+    """Return the changes of a batch as the selector sees them."""
     return [change for event in batch.events if (change := _as_selected(event, selection)) is not None]
 
 
@@ -242,7 +240,7 @@ def _as_selected(event: Event, selection: Selection) -> Change | None:
             return None
         kind = DELETED if not matches else MODIFIED if matched else ADDED
         if kind == DELETED and not event.deleted:
-            value = None  # the last state that matched is what the watch knows of it
+            value = None  # report the last state that matched
     if value is None:
         assert previous is not None
         value = restamped(previous.value, event.revision)
@@ -250,7 +248,7 @@ def _as_selected(event: Event, selection: Selection) -> Change | None:
 
 
 def _response(resource: Resource, batch: Batch, tables: ObjectReader | None) -> pb.WatchResponse:
-    """A batch as a gRPC message; one without changes is a bookmark."""
+    """Convert a batch to a gRPC message. An empty batch outside the initial state becomes a bookmark."""
     response = pb.WatchResponse(revision=batch.revision, synced=batch.initial is not False)
     for kind, key, value, revision, cause in batch.changes:
         event = response.events.add()

@@ -1,9 +1,9 @@
 """Allocates Service cluster IPs, node ports and the pod CIDRs of Nodes.
 
-Who holds what is in the store: a key such as `/allocations/clusterips/10.96.0.7` is put, expecting that it does not
-exist, in the transaction that writes its holder, and removed in the one that removes the holder. So nothing is ever
-held twice or leaked, whatever fails. Choosing a free one only has to be a good guess; what is being committed at the
-moment is kept in memory so that simultaneous requests do not guess the same.
+Each allocation is a key in the store, such as `/allocations/clusterips/10.96.0.7`. The transaction that writes the
+owner creates the key, on condition that it does not exist. The transaction that deletes the owner removes it. So no
+failure can leak a value or allocate it twice, and choosing a free value only has to be a good guess. Values that are
+being committed are reserved in memory, so that concurrent requests do not choose the same value.
 
 A requested address or port that cannot be given is refused with the field's path, as in Kubernetes.
 """
@@ -32,12 +32,12 @@ NODE_PORTS: Final = "/allocations/nodeports/"
 NODE_CIDRS: Final = "/allocations/nodecidrs/"
 
 NODE_PORT_RANGE: Final = range(30_000, 32_768)  # Kubernetes' default
-# The lowest addresses are left to Services that name theirs (kubernetes .1, dns .10) unless the rest is used up:
-# KEP-3070.
+# The lowest addresses are left for Services that request a specific one (kubernetes .1, dns .10), unless all others are
+# allocated (KEP-3070).
 MIN_RESERVED, MAX_RESERVED, RESERVED_SHARE = 16, 256, 16
-RESERVED_PORTS: Final = 86  # likewise the lowest node ports, 30000 to 30085, for Services that name theirs: KEP-3668
+RESERVED_PORTS: Final = 86  # likewise the lowest node ports, 30000 to 30085 (KEP-3668)
 
-# The resources whose objects hold something, or come with something (namespaces): all others need no allocator.
+# The resources that need the allocator. For namespaces, it adds the default objects.
 ALLOCATING_RESOURCES: Final = frozenset(("services", "nodes", "namespaces", SERVICE_RANGES.qualified))
 
 Document = dict[str, Any]
@@ -46,13 +46,13 @@ Op = Put | Delete
 
 @dataclass(slots=True)
 class Allocation:
-    """Operations to commit with the holder, and what to forget afterwards."""
+    """The operations to commit with the owner, and the in-memory reservations to release afterwards."""
 
     ops: list[Op] = field(default_factory=list)
     reserved: list[str] = field(default_factory=list)
 
 
-NOTHING: Final = Allocation()  # of objects that hold nothing
+NOTHING: Final = Allocation()  # for objects that allocate nothing
 
 
 class Allocator:
@@ -62,7 +62,7 @@ class Allocator:
         self._context = context
         self._services = ipaddress.IPv4Network(context.network.service_cidr)
         self._cluster = ipaddress.IPv4Network(context.network.cluster_cidr)
-        self._under_way: set[str] = set()
+        self._reserved: set[str] = set()
         # For each pod range, the node CIDR to try first. It follows the newest, so that a search is short and a freed
         # CIDR is not reused at once.
         self._next_cidr: dict[ipaddress.IPv4Network, int] = {}
@@ -83,14 +83,14 @@ class Allocator:
         network = ipv4_range(document)
         for pods in await self._pod_ranges():
             if network is not None and network.overlaps(pods):
-                why = f"overlaps the pod range {pods}: choose a range that neither pods nor hosts use"
-                raise _refused(document, "spec.cidrs", f'Invalid value: "{network}": {why}')
+                problem = f"overlaps the pod range {pods}: choose a range that neither pods nor hosts use"
+                raise _invalid_field(document, "spec.cidrs", f'Invalid value: "{network}": {problem}')
 
     async def _pod_ranges(self) -> tuple[ipaddress.IPv4Network, ...]:
         return self._cluster, *(await podranges.added(self._context.store)).networks
 
     def _service_ranges(self) -> list[ipaddress.IPv4Network]:
-        """--service-cidr, and then the ranges of the other ServiceCIDRs that are not being deleted."""
+        """Return --service-cidr, and then the ranges of the other ServiceCIDRs that are not being deleted."""
         ranges = [self._services]
         for kv in self._context.store.present(SERVICE_RANGES.prefix).kvs:
             document = decode_stored(kv.value)
@@ -102,17 +102,19 @@ class Allocator:
         return ranges
 
     def release(self, allocation: Allocation) -> None:
-        """Forget the reservations after the commit: the store now has what is held."""
-        self._under_way.difference_update(allocation.reserved)
+        """Drop an allocation's in-memory reservations, once it is committed or abandoned."""
+        self._reserved.difference_update(allocation.reserved)
 
     async def on_create(self, resource: Resource, document: Document, *, dry_run: bool = False) -> Allocation:
-        """Fill in what the object needs. Raises ApiError Invalid for a requested value that cannot be given."""
+        """Allocate a new object's values, and fill them in. Raises ApiError Invalid if a requested value is
+        unavailable.
+        """
         if dry_run and resource.qualified == "nodes" and not document.get("spec", {}).get("podCIDR"):
             return NOTHING  # in Kubernetes a node has no range before a controller gives it one
         return await self.on_update(resource, {}, document)
 
     async def on_update(self, resource: Resource, old: Document, document: Document) -> Allocation:
-        """Allocate what the new state needs beyond the old, and give back what it needs no longer."""
+        """Allocate the values that an update adds, and free those that it removes."""
         allocation = Allocation()
         try:
             if resource.qualified == "services":
@@ -129,7 +131,7 @@ class Allocator:
         return allocation
 
     def on_delete(self, resource: Resource, document: Document) -> list[Op]:
-        """Give everything back. A Node also loses its certificates."""
+        """Return the operations that free an object's allocations. For a Node, they also revoke its certificates."""
         if resource.qualified == "services":
             return [Delete(key) for key in (*_cluster_ips(document), *_node_ports(document))]
         if resource.qualified == "nodes":
@@ -148,11 +150,11 @@ class Allocator:
         elif not spec.get("clusterIP"):
             key = await self._free_cluster_ip(document)
             spec["clusterIP"] = key.removeprefix(CLUSTER_IPS)
-            self._take(key, document, allocation)
+            self._reserve(key, document, allocation)
         elif spec["clusterIP"] != "None":
             for key in _cluster_ips(document):
                 if key not in before:
-                    await self._take_requested_ip(key, document, allocation)
+                    await self._reserve_requested_ip(key, document, allocation)
         if spec.get("clusterIP"):
             spec["clusterIPs"] = [spec["clusterIP"]]
             ipfamilies.fill(spec)
@@ -160,16 +162,16 @@ class Allocator:
         after = {*_cluster_ips(document), *_node_ports(document)}
         allocation.ops += [Delete(key) for key in sorted(before - after)]
 
-    async def _take_requested_ip(self, key: str, document: Document, allocation: Allocation) -> None:
+    async def _reserve_requested_ip(self, key: str, document: Document, allocation: Allocation) -> None:
         self._check_range(key, document)
         address = key.removeprefix(CLUSTER_IPS)
-        if await self._is_held(key):
-            raise _refused(
+        if await self._is_allocated(key):
+            raise _invalid_field(
                 document,
                 "spec.clusterIPs",
                 f'Invalid value: ["{address}"]: failed to allocate IP {address}: provided IP is already allocated',
             )
-        self._take(key, document, allocation)
+        self._reserve(key, document, allocation)
 
     def _check_range(self, key: str, document: Document) -> None:
         text = key.removeprefix(CLUSTER_IPS)
@@ -179,7 +181,7 @@ class Allocator:
             return  # validation reports it, with the field's other errors
         ranges = self._service_ranges()
         if not any(address in network and address not in (network[0], network[-1]) for network in ranges):
-            raise _refused(
+            raise _invalid_field(
                 document,
                 "spec.clusterIPs",
                 f'Invalid value: ["{text}"]: failed to allocate IP {text}: the provided IP ({text}) is not in the valid '
@@ -191,49 +193,51 @@ class Allocator:
         for network in ranges:
             size = max(network.num_addresses - 2, 0)
             low = min(max(MIN_RESERVED, size // RESERVED_SHARE), MAX_RESERVED, size)
-            for number in _around(low, size, self._context.entropy.jitter()):
+            for number in _search_order(low, size, self._context.entropy.jitter()):
                 key = CLUSTER_IPS + str(network[1 + number])
-                if not await self._is_held(key):
+                if not await self._is_allocated(key):
                     return key
         full = ", ".join(map(str, ranges))
-        why = (
+        problem = (
             f"the Service CIDR {full} has no free addresses: delete a Service, or add a range with a ServiceCIDR object"
         )
-        raise _refused(document, "spec.clusterIPs", why)
+        raise _invalid_field(document, "spec.clusterIPs", problem)
 
     async def _node_ports(self, old: Document, document: Document, allocation: Allocation) -> None:
         spec = document["spec"]
         if spec.get("type") not in ("NodePort", "LoadBalancer"):
             return
         before = set(_node_ports(old))
-        kept = {(port.get("protocol"), port.get("port")): port.get("nodePort") for port in _ports(old)}
+        old_node_ports = {(port.get("protocol"), port.get("port")): port.get("nodePort") for port in _ports(old)}
         for index, port in enumerate(_ports(document)):
             path, protocol = f"spec.ports[{index}].nodePort", port.get("protocol", "TCP")
             if not port.get("nodePort"):
                 if spec["type"] == "LoadBalancer" and spec.get("allocateLoadBalancerNodePorts") is False:
                     continue
-                previous = kept.get((port.get("protocol"), port.get("port")))
+                previous = old_node_ports.get((port.get("protocol"), port.get("port")))
                 port["nodePort"] = previous or await self._free_node_port(protocol, document, path)
             key = f"{NODE_PORTS}{protocol}-{port['nodePort']}"
             if key in before or key in allocation.reserved:
                 continue
             if port["nodePort"] not in NODE_PORT_RANGE:
-                raise _refused(
+                raise _invalid_field(
                     document,
                     path,
                     f"Invalid value: {port['nodePort']}: provided port is not in the valid range. "
                     f"The range of valid ports is {NODE_PORT_RANGE.start}-{NODE_PORT_RANGE.stop - 1}",
                 )
-            if await self._is_held(key):
-                raise _refused(document, path, f"Invalid value: {port['nodePort']}: provided port is already allocated")
-            self._take(key, document, allocation)
+            if await self._is_allocated(key):
+                raise _invalid_field(
+                    document, path, f"Invalid value: {port['nodePort']}: provided port is already allocated"
+                )
+            self._reserve(key, document, allocation)
         if services.has_health_check(spec):
             await self._health_check_port(spec, before, document, allocation)
 
     async def _health_check_port(
         self, spec: Document, before: set[str], document: Document, allocation: Allocation
     ) -> None:
-        """The port at which every node reports to load balancers whether it has endpoints."""
+        """Allocate the port at which every node reports to load balancers whether it has endpoints."""
         path = "spec.healthCheckNodePort"
         if not spec.get("healthCheckNodePort"):
             spec["healthCheckNodePort"] = await self._free_node_port("TCP", document, path)
@@ -241,17 +245,17 @@ class Allocator:
         key = f"{NODE_PORTS}TCP-{port}"
         if key in before:
             return
-        if key in allocation.reserved or await self._is_held(key):
-            why = f"failed to allocate requested HealthCheck NodePort {port}: provided port is already allocated"
-            raise _refused(document, path, f"Invalid value: {port}: {why}")
-        self._take(key, document, allocation)
+        if key in allocation.reserved or await self._is_allocated(key):
+            problem = f"failed to allocate requested HealthCheck NodePort {port}: provided port is already allocated"
+            raise _invalid_field(document, path, f"Invalid value: {port}: {problem}")
+        self._reserve(key, document, allocation)
 
     async def _free_node_port(self, protocol: str, document: Document, path: str) -> int:
-        for number in _around(RESERVED_PORTS, len(NODE_PORT_RANGE), self._context.entropy.jitter()):
+        for number in _search_order(RESERVED_PORTS, len(NODE_PORT_RANGE), self._context.entropy.jitter()):
             port = NODE_PORT_RANGE[number]
-            if not await self._is_held(f"{NODE_PORTS}{protocol}-{port}"):
+            if not await self._is_allocated(f"{NODE_PORTS}{protocol}-{port}"):
                 return port
-        raise _refused(document, path, "all node ports are allocated: delete a Service")
+        raise _invalid_field(document, path, "all node ports are allocated: delete a Service")
 
     # Nodes
 
@@ -263,13 +267,13 @@ class Allocator:
             spec["podCIDR"] = await self._free_pod_cidr(document)
         spec["podCIDRs"] = [spec["podCIDR"]]
         (key,) = _pod_cidrs(document)
-        if await self._is_held(key):
-            raise _refused(
+        if await self._is_allocated(key):
+            raise _invalid_field(
                 document,
                 "spec.podCIDR",
                 f'Invalid value: "{spec["podCIDR"]}": this range is already allocated to another node',
             )
-        self._take(key, document, allocation)
+        self._reserve(key, document, allocation)
 
     async def _free_pod_cidr(self, document: Document) -> str:
         prefix = self._context.network.node_cidr_mask
@@ -279,10 +283,10 @@ class Allocator:
             for step in range(capacity):
                 number = (self._next_cidr.get(network, 0) + step) % capacity
                 cidr = f"{ipaddress.IPv4Address(first + (number << (32 - prefix)))}/{prefix}"
-                if not await self._is_held(_cidr_key(cidr)):
+                if not await self._is_allocated(_cidr_key(cidr)):
                     self._next_cidr[network] = number + 1
                     return cidr
-        raise _refused(
+        raise _invalid_field(
             document,
             "spec.podCIDR",
             f"all /{prefix} ranges of {', '.join(map(str, networks))} are allocated: add an unused range with "
@@ -291,21 +295,23 @@ class Allocator:
 
     # Both
 
-    async def _is_held(self, key: str) -> bool:
-        return key in self._under_way or await self._context.store.get(key) is not None
+    async def _is_allocated(self, key: str) -> bool:
+        return key in self._reserved or await self._context.store.get(key) is not None
 
-    def _take(self, key: str, document: Document, allocation: Allocation) -> None:
+    def _reserve(self, key: str, document: Document, allocation: Allocation) -> None:
         metadata = document["metadata"]
         holder = {"kind": document["kind"], "name": metadata["name"], "uid": metadata.get("uid", "")}
         if metadata.get("namespace"):
             holder["namespace"] = metadata["namespace"]
-        self._under_way.add(key)
+        self._reserved.add(key)
         allocation.reserved.append(key)
         allocation.ops.append(Put(key, msgspec.json.encode(holder), expect=0))
 
 
-def _around(low: int, size: int, start: float) -> Iterator[int]:
-    """Numbers below `size`: first those from `low` on, beginning at a share `start` of the way, then the low ones."""
+def _search_order(low: int, size: int, start: float) -> Iterator[int]:
+    """Yield the numbers from `low` to `size - 1`, starting at the fraction `start` and wrapping, then those below
+    `low`.
+    """
     high = size - low
     offset = int(start * high)
     for step in range(high):
@@ -321,8 +327,8 @@ def _cluster_ips(document: Document) -> list[str]:
 
 
 def _ports(document: Document) -> list[Document]:
-    found: list[Document] = document.get("spec", {}).get("ports") or []
-    return found
+    ports: list[Document] = document.get("spec", {}).get("ports") or []
+    return ports
 
 
 def _node_ports(document: Document) -> list[str]:
@@ -340,6 +346,6 @@ def _pod_cidrs(document: Document) -> list[str]:
     return [_cidr_key(cidr)] if cidr else []
 
 
-def _refused(document: Document, path: str, message: str) -> ApiError:
+def _invalid_field(document: Document, path: str, message: str) -> ApiError:
     kind, name = document["kind"], document["metadata"].get("name", "")
     return invalid(kind, name, [Cause("FieldValueInvalid", message, path)])

@@ -10,15 +10,16 @@ from steersman.v1 import objects_pb2 as pb
 
 
 class AtomicWrites(Write):
-    """Several writes of different objects as one, whose answer is the first one's."""
+    """Combines writes of different objects into one. The response is that of the first write."""
 
     def __init__(self, writes: Sequence[Write]) -> None:
         self._writes = writes
 
     def keys(self) -> Keys:
-        found = [write.keys() for write in self._writes]
+        all_keys = [write.keys() for write in self._writes]
         return Keys(
-            tuple(key for keys in found for key in keys.writes), tuple(key for keys in found for key in keys.reads)
+            tuple(key for keys in all_keys for key in keys.writes),
+            tuple(key for keys in all_keys for key in keys.reads),
         )
 
     async def plan(self) -> Plan:

@@ -1,9 +1,10 @@
 """Lets Gateway API definitions that a user installs replace the built-in definitions.
 
-Kubernetes has none, so every manual and chart installs them as if they were absent, in whatever version it was written for.
+Kubernetes has no built-in Gateway API definitions, so every manual and chart installs them as if they were absent, in
+whatever version it was written for.
 
 - A server-side apply takes their fields without a conflict.
-- While a kind has no objects, its definition may also be created, and may lose the version that it would have stored them in.
+- While a kind has no objects, a create request replaces its definition, and the storage version may be dropped.
 
 Once somebody has written its versions, a definition is like any other.
 """
@@ -24,24 +25,24 @@ OWN_CLASS: Final = f"/{GROUP}/gatewayclasses/{CLASS}"
 
 
 def is_built_in(resource: Resource, document: Mapping[str, Any]) -> bool:
-    """Whether a stored object is such a definition."""
+    """Return whether an object is a built-in Gateway API definition whose versions no user has written."""
     if resource is not DEFINITIONS or document.get("spec", {}).get("group") != GROUP:
         return False
     entries = document["metadata"].get("managedFields", ())
-    owners = [one.get("manager") for one in entries if "f:versions" in one.get("fieldsV1", {}).get("f:spec", ())]
+    owners = [entry.get("manager") for entry in entries if "f:versions" in entry.get("fieldsV1", {}).get("f:spec", ())]
     return owners == [MANAGER]
 
 
 async def is_replaceable(store: Store, resource: Resource, document: Mapping[str, Any]) -> bool:
-    """Whether it is such a definition, and there are no objects of its kind."""
+    """Return whether a definition is built in and has no objects, apart from the built-in GatewayClass."""
     if not is_built_in(resource, document):
         return False
-    found = await store.range(f"/{GROUP}/{document['spec']['names']['plural']}/", limit=2)
-    return all(kv.key == OWN_CLASS for kv in found.kvs)
+    objects = await store.range(f"/{GROUP}/{document['spec']['names']['plural']}/", limit=2)
+    return all(kv.key == OWN_CLASS for kv in objects.kvs)
 
 
 def without_stored_versions(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
-    """A definition as if nothing had been stored in the versions that its successor lacks."""
+    """Return `old` without the `storedVersions` that `new` does not define."""
     names = {version.get("name") for version in new.get("spec", {}).get("versions") or ()}
     status = old["status"]
-    return {**old, "status": {**status, "storedVersions": [one for one in status["storedVersions"] if one in names]}}
+    return {**old, "status": {**status, "storedVersions": [name for name in status["storedVersions"] if name in names]}}

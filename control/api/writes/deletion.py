@@ -1,8 +1,8 @@
 """Deletion, either immediate or graceful with a deletionTimestamp.
 
 The registry decides (`prepare_delete`): an object with finalizers, a pod that an agent must stop first, or a kind with
-its own finalization is marked with deletionTimestamp, and the component that it waits for removes it later; everything
-else goes at once. What the object held (addresses, ports, pod ranges) is given back in the transaction that removes it.
+its own finalization is marked with deletionTimestamp, and the component that it waits for removes it later. Any other
+object is removed at once. Its addresses, ports and pod ranges are freed in the transaction that removes it.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Deletion(Write):
         verb: str = "delete",
         authorized: bool = False,
     ) -> None:
-        """`authorized`: the right to do this was checked as another one (eviction)."""
+        """Set `authorized` if the request was already authorized under another permission, as an eviction is."""
         self._context = context
         self._allocator = allocator
         self._request = request
@@ -58,7 +58,7 @@ class Deletion(Write):
         return Keys((self._resource.key(namespace, self._request.name),), order_keys(self._resource, namespace))
 
     async def guard(self, old: dict[str, Any]) -> tuple[Op, ...]:  # noqa: ARG002 - for evictions
-        """What else changes with the deletion of `old`. Raises ApiError: it may not be deleted now."""
+        """Return extra operations to commit with the deletion. Raises ApiError if `old` may not be deleted now."""
         return ()
 
     async def admit(self, old: dict[str, Any], current: KeyValue) -> list[str]:
@@ -77,7 +77,7 @@ class Deletion(Write):
         return request.warnings
 
     def touch(self, document: dict[str, Any]) -> None:
-        """Add what this kind of deletion records to the object's final or terminating state."""
+        """Let a subclass modify the object's final or terminating state."""
 
     async def plan(self) -> Plan:
         context, request, resource = self._context, self._request, self._resource
@@ -92,9 +92,9 @@ class Deletion(Write):
         if current is None:
             raise not_found(resource.plural, request.name, group=resource.group)
         old = registry.decode_stored(current.value)
-        wanted = request.preconditions
-        registry.check_preconditions(resource, old["metadata"], uid=wanted.uid, revision=wanted.revision)
-        beside = await self.guard(old)
+        preconditions = request.preconditions
+        registry.check_preconditions(resource, old["metadata"], uid=preconditions.uid, revision=preconditions.revision)
+        extra_ops = await self.guard(old)
         warnings = await self.admit(old, current)
         deletion = registry.prepare_delete(
             resource,
@@ -112,12 +112,12 @@ class Deletion(Write):
             return Plan((), lambda _: pb.WriteResponse(object=message, outcome=outcome, warnings=warnings))
         self.touch(deletion.document)
         value, splice = registry.encode(deletion.document)
-        shown = (value, splice)
+        served = (value, splice)
         if not resource.served_as_stored:
-            gone = KeyValue(
+            final_state = KeyValue(
                 current.key, conversion.encoded(deletion.document), current.create_revision, current.mod_revision
             )
-            shown = registry.encode(await conversion.document_of(resource, gone))
+            served = registry.encode(await conversion.document_of(resource, final_state))
         ops: tuple[Op, ...]
         if deletion.remove:
             remove = Delete(current.key, expect=current.mod_revision, value=value, splice=splice)
@@ -131,10 +131,10 @@ class Deletion(Write):
 
         def answer(committed: Committed | None) -> pb.WriteResponse:
             revision = committed.revision if committed is not None else current.mod_revision
-            text, at = shown
-            message = object_of(resource, current.key, b"%b%d%b" % (text[:at], revision, text[at:]), revision)
+            text, offset = served
+            message = object_of(resource, current.key, b"%b%d%b" % (text[:offset], revision, text[offset:]), revision)
             return pb.WriteResponse(object=message, outcome=outcome, warnings=warnings)
 
         if request.options.dry_run:
             return Plan((), answer)
-        return Plan((*ops, *beside), answer, cause_of(request.options, self._caller))
+        return Plan((*ops, *extra_ops), answer, cause_of(request.options, self._caller))

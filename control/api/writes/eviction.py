@@ -1,9 +1,9 @@
 """pods/eviction: a deletion that asks the pod's disruption budget first.
 
-The budget's controller says in its status how many of its pods may go (`disruptionsAllowed`). An eviction takes one of
-them: the budget's status and the pod change in one transaction that expects both as they were seen, so any number of
-evictions at once never take more than there are. The evicted pod is written into `disruptedPods`, so that the
-controller does not count it as healthy while it terminates.
+The budget's status says how many of its pods may be evicted (`disruptionsAllowed`). An eviction decrements that number
+in the transaction that deletes the pod, on condition that neither object has changed. So concurrent evictions never
+exceed the budget. The evicted pod is written into `disruptedPods`, so that the controller does not count it as healthy
+while it terminates.
 
 Pods that serve nobody (pending, finished, already terminating) need no permission, nor do pods that are not ready when
 the budget has enough healthy ones without them (or says AlwaysAllow). Source: Kubernetes' registry of evictions,
@@ -62,28 +62,28 @@ class Eviction(Deletion):
         return (kv.key for kv in self._context.store.present(prefix).kvs)
 
     async def guard(self, pod: Document) -> tuple[Op, ...]:
-        """What the budget's status becomes. Raises ApiError: it allows no disruption now."""
+        """Return the update of the budget's status. Raises ApiError if the budget allows no disruption now."""
         if pod["metadata"].get("deletionTimestamp") or pod.get("status", {}).get("phase") in UNPROTECTED_PHASES:
             return ()
-        found = [
+        budgets = [
             (kv, document)
             for kv in self._context.store.present(self._budgets.namespace_prefix(self._request.namespace)).kvs
             if _covers(document := registry.decode_stored(kv.value), pod)
         ]
-        if not found:
+        if not budgets:
             return ()
-        if len(found) > 1:
+        if len(budgets) > 1:
             raise ApiError(
                 "InternalError",
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
             )
-        kv, budget = found[0]
+        kv, budget = budgets[0]
         if may_go_unready(budget, pod):
             return ()
         consume_disruption(budget, pod["metadata"]["name"], rfc3339(self._context.clock.now()))
         return (_put(kv, budget),)
 
-    async def admit(self, old: Document, current: KeyValue) -> list[str]:  # noqa: ARG002 - the pod is not what is written
+    async def admit(self, old: Document, current: KeyValue) -> list[str]:  # noqa: ARG002 - admission sees the Eviction
         """An eviction is admitted as the creation of an Eviction, not as the deletion of a pod."""
         context, pods = self._context, self._resource
         metadata = {**(self._document.get("metadata") or {}), "name": self._request.name}
@@ -110,22 +110,22 @@ class Eviction(Deletion):
             "lastTransitionTime": now,
         }
         status = pod.setdefault("status", {})
-        kept = [one for one in status.get("conditions", ()) if one.get("type") != condition["type"]]
-        status["conditions"] = [*kept, condition]
+        others = [other for other in status.get("conditions", ()) if other.get("type") != condition["type"]]
+        status["conditions"] = [*others, condition]
 
 
 def _covers(budget: Document, pod: Document) -> bool:
     try:
-        wanted = msgspec.convert(budget["spec"].get("selector"), LabelSelector | None)
-        return from_label_selector(wanted).matches(pod["metadata"].get("labels", {}))
+        selector = msgspec.convert(budget["spec"].get("selector"), LabelSelector | None)
+        return from_label_selector(selector).matches(pod["metadata"].get("labels", {}))
     except (ValueError, msgspec.ValidationError):
         return False  # such a selector was refused when it was written
 
 
 def may_go_unready(budget: Document, pod: Document) -> bool:
-    """Whether a pod that is not ready may go without being counted."""
+    """Return whether a pod is not ready and may be evicted without counting against the budget."""
     conditions = pod.get("status", {}).get("conditions", ())
-    if any(one.get("type") == "Ready" and one.get("status") == "True" for one in conditions):
+    if any(condition.get("type") == "Ready" and condition.get("status") == "True" for condition in conditions):
         return False
     if budget["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return True
@@ -135,15 +135,15 @@ def may_go_unready(budget: Document, pod: Document) -> bool:
 
 
 def consume_disruption(budget: Document, pod: str, now: str) -> None:
-    """Take one of the disruptions that a budget allows, in place. Raises ApiError: there is none."""
+    """Consume one of a budget's allowed disruptions, in place. Raises ApiError if none is left."""
     name, status = budget["metadata"]["name"], budget.setdefault("status", {})
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
         raise _too_many(f"The disruption budget {name} is still being processed by the server.", retry_after=10)
     allowed = status.get("disruptionsAllowed", 0)
     disrupted = status.setdefault("disruptedPods", {})
     if len(disrupted) > MAX_DISRUPTED:
-        why = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
-        raise forbidden("poddisruptionbudgets", name, why, group="policy")
+        reason = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
+        raise forbidden("poddisruptionbudgets", name, reason, group="policy")
     if allowed <= 0:
         raise _too_many(
             f"The disruption budget {name} needs {status.get('desiredHealthy', 0)} healthy pods and has "
@@ -157,9 +157,12 @@ def consume_disruption(budget: Document, pod: str, now: str) -> None:
                 condition |= {"status": "False", "reason": "InsufficientPods", "lastTransitionTime": now}
 
 
-def _too_many(why: str, retry_after: int = 0) -> ApiError:
+def _too_many(reason: str, retry_after: int = 0) -> ApiError:
     return ApiError(
-        "TooManyRequests", BUDGET_VIOLATION_MESSAGE, causes=(Cause("DisruptionBudget", why),), retry_after=retry_after
+        "TooManyRequests",
+        BUDGET_VIOLATION_MESSAGE,
+        causes=(Cause("DisruptionBudget", reason),),
+        retry_after=retry_after,
     )
 
 

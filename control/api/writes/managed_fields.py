@@ -28,9 +28,11 @@ class ManagedFields:
 
     def __init__(self, context: ApiContext, options: pb.WriteOptions, caller: Caller) -> None:
         self._context = context
-        self._named = options.field_manager
-        otherwise = options.cause.actor or caller.user
-        self._manager = self._named or managedfields.manager_of(options.client[:CLIENT_MAX], otherwise[:CLIENT_MAX])
+        self._requested_manager = options.field_manager
+        fallback = options.cause.actor or caller.user
+        self._manager = self._requested_manager or managedfields.manager_of(
+            options.client[:CLIENT_MAX], fallback[:CLIENT_MAX]
+        )
 
     def check(self, options_kind: str, *, apply: bool = False, force: bool = False) -> None:
         """Validate the field manager options.
@@ -38,8 +40,10 @@ class ManagedFields:
         Raises ApiError Invalid if the request's field manager options are missing or not allowed.
         """
         errors = ErrorList()
-        if self._named:
-            errors.format("fieldManager", self._named, managedfields.manager_problem(self._named))
+        if self._requested_manager:
+            errors.format(
+                "fieldManager", self._requested_manager, managedfields.manager_problem(self._requested_manager)
+            )
         elif apply:
             errors.required("fieldManager", "is required for apply patch")
         if force and not apply:
@@ -47,7 +51,7 @@ class ManagedFields:
         errors.refuse(options_kind, "", "meta.k8s.io")
 
     def created(self, resource: Resource, document: Document, now: str) -> list[managedfields.Entry]:
-        """The entries of an object that is created as `document`, before admission, at `now` (metav1.Time)."""
+        """Return the entries of an object that is created as `document`, before admission, at `now` (metav1.Time)."""
         return managedfields.created(
             resource.ownership,
             document,
@@ -57,30 +61,32 @@ class ManagedFields:
     async def updated(
         self, resource: Resource, old: Document, document: Document, subresource: str, now: str
     ) -> list[managedfields.Entry]:
-        """The entries of an object that is updated from `old` to `document`, before admission, at `now`
+        """Return the entries of an object that is updated from `old` to `document`, before admission, at `now`
         (metav1.Time).
         """
         if "managedFields" not in old["metadata"] and "managedFields" not in document["metadata"]:
             return []
-        who = managedfields.FieldManager(self._manager, managedfields.UPDATE, resource.api_version, subresource, now)
+        manager = managedfields.FieldManager(
+            self._manager, managedfields.UPDATE, resource.api_version, subresource, now
+        )
         kind = resource.ownership
         versions = managedfields.versions_of(old, document, resource.api_version)
         if not versions:
-            return managedfields.updated(kind, old, document, who)
+            return managedfields.updated(kind, old, document, manager)
         kind = self._with_versions(resource, versions)
         return managedfields.updated(
-            kind, old, document, who, await managedfields.differences(kind, old, document, subresource)
+            kind, old, document, manager, await managedfields.differences(kind, old, document, subresource)
         )
 
     async def applied(
         self, resource: Resource, live: Document, config: Document, subresource: str, *, force: bool
     ) -> managedfields.Applied:
-        """What applying a configuration makes of an object. Raises ApiError Conflict."""
+        """Apply a configuration to an object, and return the result with its entries. Raises ApiError Conflict."""
         versions = managedfields.versions_of(live, live, resource.api_version)
         kind = self._with_versions(resource, versions) if versions else resource.ownership
         now = self._context.time().timestamp
-        who = managedfields.FieldManager(self._manager, managedfields.APPLY, resource.api_version, subresource, now)
-        return await managedfields.applied(kind, live, config, who, force=force)
+        manager = managedfields.FieldManager(self._manager, managedfields.APPLY, resource.api_version, subresource, now)
+        return await managedfields.applied(kind, live, config, manager, force=force)
 
     def _with_versions(self, resource: Resource, versions: set[str]) -> managedfields.Kind:
         others: dict[str, managedfields.Version] = {}

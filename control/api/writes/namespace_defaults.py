@@ -1,9 +1,8 @@
 """The objects created with every namespace: the service account `default` and the ConfigMap with the CA certificate.
 
-Both are made in the transaction that makes the namespace. So a pod may follow its namespace at once, in the same
-`apply`: there is no moment at which the namespace is there and the account that its pods run as is not. (Kubernetes
-leaves both to controllers, and pods created too early are refused.) Controllers put back what is deleted or changed
-later.
+Both are created in the transaction that creates the namespace. So a pod may follow its namespace at once, in the same
+`apply`: the namespace never exists without its default service account. (Kubernetes leaves both to controllers, and
+pods created too early are refused.) Controllers restore these objects if they are deleted or changed later.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ DESCRIPTION: Final = "kubernetes.io/description"
 
 
 def operations(context: ApiContext, namespace: str) -> list[Put]:
-    """The puts that belong in the transaction of a new namespace."""
+    """Return the puts that belong in the transaction of a new namespace."""
     if not context.root_ca:
         return []
     puts = []
@@ -33,7 +32,7 @@ def operations(context: ApiContext, namespace: str) -> list[Put]:
 
 
 def documents(namespace: str, root_ca: str) -> list[Document]:
-    """The objects."""
+    """Return a namespace's default objects."""
     return [
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": namespace}},
         {

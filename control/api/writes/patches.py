@@ -1,7 +1,7 @@
 """Patches and server-side apply, as plans (see `engine` and `plans`).
 
 The four kinds of patch differ only in how they derive the new document from the current one; the result is then handled
-as an update. Server-side apply alone may create what is absent, and brings its own managedFields.
+as an update. Only server-side apply can create a missing object, and it computes its own managedFields.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class _Applying(Change):
         config, warnings = codec.parse(body, self._mode)
         _check_type(resource, config, subresource)
         if subresource == "scale":
-            config = _of_parent(resource, config)
+            config = _parent_config(resource, config)
         elif "metadata" not in config:
             config["metadata"] = {}
         problems = managedfields.errors(resource.shape, config)
@@ -68,7 +68,7 @@ class _Applying(Change):
         if (config["metadata"] or {}).get("managedFields") is not None:
             raise bad_request("metadata.managedFields must be nil")
         resource.normalize(config, registry.IGNORE, partial=True)
-        _place(resource, config, namespace, name)
+        _set_identity(resource, config, namespace, name)
         if current is None:
             live: Document = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}}
         else:
@@ -99,18 +99,18 @@ class ServerSideApply(_Applying):
     def __init__(self, context: ApiContext, allocator: Allocator, request: pb.ApplyRequest, caller: Caller) -> None:
         super().__init__(context, allocator, request.options, caller)
         self._request = request
-        self._named: tuple[Resource, str, str] | None = None
+        self._resolved_target: tuple[Resource, str, str] | None = None
 
     def _target(self) -> tuple[Resource, str, str]:
-        if self._named is None:
+        if self._resolved_target is None:
             config = codec.identity(self._request.object.json)
             api_version, kind = _type_of(config)
             resource = self._context.registry.find(api_version=api_version, kind=kind)
             metadata = config.get("metadata")
             metadata = metadata if isinstance(metadata, dict) else {}
-            self._named = resource, *named_in(resource, metadata, self._request.namespace, UNNAMED)
+            self._resolved_target = resource, *named_in(resource, metadata, self._request.namespace, UNNAMED)
             require_stored(resource)
-        return self._named
+        return self._resolved_target
 
     def keys(self) -> Keys:
         return self._keys(*self._target())
@@ -169,7 +169,7 @@ class Patch(_Applying):
 
 
 def _patched_scale(scale: Document, patch: bytes, format_name: str, mode: str) -> Document:
-    """A Scale with a patch applied: it has no lists to merge, so a strategic patch is a merge patch."""
+    """Apply a patch to a Scale. A Scale has no lists to merge, so a strategic patch is a merge patch."""
     value, _ = registry.parse_value(patch, mode)
     if format_name != "json" and not isinstance(value, dict):
         raise bad_request(f"a {format_name} patch must be a JSON object")
@@ -195,13 +195,13 @@ def _check_type(resource: Resource, config: Document, subresource: str) -> None:
 
     Raises ApiError 400 when a configuration is of another kind than the request.
     """
-    found = _type_of(config)
+    actual = _type_of(config)
     expected = (SCALE_VERSION, "Scale") if subresource == "scale" else (resource.api_version, resource.kind)
-    if found[1] != expected[1]:
-        raise bad_request(f"invalid object type: {found[0]}, Kind={found[1]}")
-    if found[0] != expected[0]:
+    if actual[1] != expected[1]:
+        raise bad_request(f"invalid object type: {actual[0]}, Kind={actual[1]}")
+    if actual[0] != expected[0]:
         raise bad_request(
-            f"Incorrect version specified in apply patch. Specified patch version: {found[0]}, expected: {expected[0]}"
+            f"Incorrect version specified in apply patch. Specified patch version: {actual[0]}, expected: {expected[0]}"
         )
 
 
@@ -209,8 +209,8 @@ def _group_version(resource: Resource) -> str:
     return f"{resource.group}/{resource.version}"
 
 
-def _of_parent(resource: Resource, scale: Document) -> Document:
-    """What applying a Scale asks of its parent. Raises ApiError 400."""
+def _parent_config(resource: Resource, scale: Document) -> Document:
+    """Convert an applied Scale to a configuration of the scaled object. Raises ApiError 400."""
     spec = scale.get("spec")
     replicas = spec.get("replicas") if isinstance(spec, dict) else None
     if type(replicas) is not int:
@@ -221,11 +221,11 @@ def _of_parent(resource: Resource, scale: Document) -> Document:
     return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}, **config}
 
 
-def _place(resource: Resource, config: Document, namespace: str, name: str) -> None:
+def _set_identity(resource: Resource, config: Document, namespace: str, name: str) -> None:
     """Give a configuration the request's namespace and name. Raises ApiError 400 if it has different ones."""
     metadata = config["metadata"]
-    found = metadata.get("name") or name
-    if found != name:
-        raise bad_request(f"the name of the object ({found}) does not match the name on the URL ({name})")
+    config_name = metadata.get("name") or name
+    if config_name != name:
+        raise bad_request(f"the name of the object ({config_name}) does not match the name on the URL ({name})")
     metadata["name"] = name
     resource.set_namespace(config, namespace)

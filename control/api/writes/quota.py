@@ -1,11 +1,10 @@
-"""Quotas: what a write adds to a ResourceQuota's `status.used` is stored in the same transaction, so the number is
-exact.
+"""Quota accounting. A write updates `status.used` of its ResourceQuotas in the same transaction, so usage is exact.
 
-A key for each namespace, `/allocations/quotas/NAMESPACE`, orders quotas and what they count. Making, changing or
-removing a quota writes it; every write of something that quotas count expects it as it was seen. So no object is
-created unseen by a quota that is being made, and no two writes both take the last of a quota. Where a quota is charged
-the key is written too: then writes of one batch take turns (`engine.Keys`), and writes of several plan again, with one
-succeeding in each round.
+One key for each namespace, `/allocations/quotas/NAMESPACE`, serializes quota changes and counted writes. Creating,
+changing or deleting a quota writes the key, and every counted write requires that it has not changed. So a new quota
+misses no concurrently created object, and two writes cannot both use a quota's last unit. A write that charges a quota
+also writes the key. Such writes take turns within a batch (`engine.Keys`). Separate requests conflict and are planned
+again, and one succeeds in each round.
 
 A namespace that never had a quota has no such key, and its writes pay for one lookup.
 """
@@ -29,12 +28,12 @@ Op = Put | Delete | Check
 
 
 def order_keys(resource: Resource, namespace: str) -> tuple[str, ...]:
-    """What planning a write of this resource depends on beside its own key."""
+    """Return the quota ordering key that a write of this resource depends on, if any."""
     return (ORDER + namespace,) if namespace and resourcequota.is_counted(resource) else ()
 
 
 class QuotaAccounting:
-    """Finds what a write changes in the quotas of its namespace."""
+    """Computes a write's effect on the quotas of its namespace."""
 
     def __init__(self, context: ApiContext) -> None:
         self._context = context
@@ -42,9 +41,9 @@ class QuotaAccounting:
     def ops(
         self, resource: Resource, before: Mapping[str, Any] | None, after: Document | None, *, dry_run: bool = False
     ) -> tuple[Op, ...]:
-        """The operations that go with a change from `before` to `after` (None: there is none).
+        """Return the quota operations for a change. `before` is None for a creation, and `after` for a deletion.
 
-        A quota that is being made or changed gets its status filled in, in place.
+        A quota that is being created or changed gets its status filled in, in place.
 
         Raises:
             ApiError: 403, a quota is exceeded.
@@ -55,47 +54,47 @@ class QuotaAccounting:
         if not namespace or not resourcequota.is_counted(resource):
             return ()
         is_quota = resource.qualified == "resourcequotas"
-        if is_quota and before is not None and after is not None:  # nobody else counts
+        if is_quota and before is not None and after is not None:  # clients cannot set `used`
             after["status"] = {**after.get("status", {}), "used": before.get("status", {}).get("used", {})}
         if before is not None and after is not None and _same_usage(resource, before, after):
             return ()
         key = ORDER + namespace
-        held = self._context.store.peek(key)
-        at = held.mod_revision if held is not None else 0
-        found = self._charged(resource, namespace, before, after) if held is not None else []
-        if is_quota and _bounds(before) != _bounds(after):
+        order_kv = self._context.store.peek(key)
+        order_revision = order_kv.mod_revision if order_kv is not None else 0
+        charges = self._charged(resource, namespace, before, after) if order_kv is not None else []
+        if is_quota and _limits(before) != _limits(after):
             if after is not None and not dry_run:
                 after["status"] = self._counted(after, is_new=before is None)
-        elif not found:
-            return (Check(key, at),)
-        return (Put(key, b"{}", expect=at), *found)
+        elif not charges:
+            return (Check(key, order_revision),)
+        return (Put(key, b"{}", expect=order_revision), *charges)
 
     def _charged(
         self, resource: Resource, namespace: str, before: Mapping[str, Any] | None, after: Document | None
     ) -> list[Op]:
-        found: list[Op] = []
+        charges: list[Op] = []
         for kv in self._context.store.present(RESOURCE_QUOTAS.namespace_prefix(namespace)).kvs:
             quota = decode_stored(kv.value)
-            itself = (after or before or {})["metadata"].get("uid") == quota["metadata"].get("uid")
-            if itself:
-                continue  # counted when its status is
+            is_same_quota = (after or before or {})["metadata"].get("uid") == quota["metadata"].get("uid")
+            if is_same_quota:
+                continue  # `_counted` includes the quota itself
             # A change of the status alone reports what has already happened, so it is counted but never refused.
             is_report = before is not None and after is not None and before.get("spec") == after.get("spec")
-            new = resourcequota.charged(quota, resource, before, after, force=is_report)
-            if isinstance(new, ApiError):
-                raise new
-            if new is not None:
-                value, splice = encode(new)
-                found.append(Put(kv.key, value, splice, expect=kv.mod_revision))
-        return found
+            updated = resourcequota.charged(quota, resource, before, after, force=is_report)
+            if isinstance(updated, ApiError):
+                raise updated
+            if updated is not None:
+                value, splice = encode(updated)
+                charges.append(Put(kv.key, value, splice, expect=kv.mod_revision))
+        return charges
 
     def _objects(self, resource: Resource, namespace: str) -> list[Document]:
-        found = self._context.store.present(resource.namespace_prefix(namespace))
-        return [decode_stored(kv.value) for kv in found.kvs]
+        listing = self._context.store.present(resource.namespace_prefix(namespace))
+        return [decode_stored(kv.value) for kv in listing.kvs]
 
     def _counted(self, quota: Document, *, is_new: bool) -> Document:
         status = resourcequota.counted(quota, self._context.registry.resources, self._objects)
-        if is_new:  # it counts itself, and is not there yet
+        if is_new:  # a quota counts itself, but is not stored yet
             new = resourcequota.charged({**quota, "status": status}, RESOURCE_QUOTAS, None, quota, force=True)
             assert isinstance(new, dict | None)
             status = status if new is None else new["status"]
@@ -110,10 +109,10 @@ def _same_usage(resource: Resource, before: Mapping[str, Any], after: Mapping[st
         resourcequota.attributes_classes(before) != resourcequota.attributes_classes(after)
     ):
         return False
-    phases = (one.get("status", {}).get("phase") for one in (before, after))
+    phases = (document.get("status", {}).get("phase") for document in (before, after))
     return bool(before.get("spec") == after.get("spec")) and len(set(phases)) == 1
 
 
-def _bounds(quota: Mapping[str, Any] | None) -> Any:
-    """What a quota limits, and to how much."""
+def _limits(quota: Mapping[str, Any] | None) -> Any:
+    """Return a quota's spec, or None if there is no quota."""
     return None if quota is None else quota.get("spec", {})

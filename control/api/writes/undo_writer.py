@@ -181,6 +181,6 @@ def _stage(entry: Inverse) -> int:
 
 
 def _target(entry: Inverse) -> Document:
-    about = entry.step.object
-    kind = pb.Type(api_version=about.api_version, kind=about.kind)
-    return {"type": kind, "namespace": about.namespace, "name": about.name}
+    reference = entry.step.object
+    kind = pb.Type(api_version=reference.api_version, kind=reference.kind)
+    return {"type": kind, "namespace": reference.namespace, "name": reference.name}

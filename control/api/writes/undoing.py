@@ -49,11 +49,11 @@ class UndoCall:
         reasons = self._reasons
         change = await self._change(request.change, request.started_at)
         view = await reasons.unrestricted_view()
-        attempt = await reasons.reasoned(attempts.interrupted_attempt, view, change, self._plan)
+        attempt = await reasons.run_rule(attempts.interrupted_attempt, view, change, self._plan)
 
         async def replan() -> list[Inverse]:
-            plan = await reasons.reasoned(self._plan, await reasons.unrestricted_view(), change, attempt)
-            await reasons.reasoned(_require_visible, await reasons.view(self._caller), change, plan)
+            plan = await reasons.run_rule(self._plan, await reasons.unrestricted_view(), change, attempt)
+            await reasons.run_rule(_require_visible, await reasons.view(self._caller), change, plan)
             return plan
 
         def may_proceed(plan: Sequence[Inverse]) -> bool:
@@ -82,15 +82,15 @@ class UndoCall:
         done = not any(entry.step.error or entry.step.conflicts for entry in plan)
         return _with_steps(msgspec.structs.replace(result, done=done, undone_by=writer.cause, confirmation=""), plan)
 
-    async def _change(self, named: pb.ChangeName, started_at: int) -> Change:
-        reasons, revision = self._reasons, named.revision
-        if named.HasField("type"):
-            resource = self._context.resource(named.type)
-            self._context.require(self._caller, "get", resource, named.namespace, named.name)
-            key = resource.key(named.namespace, named.name)
-            if await reasons.reasoned(timeline_of, await reasons.view(self._caller), key) is None:
-                raise not_found(resource.plural, named.name, group=resource.group)
-            revision = await reasons.reasoned(
+    async def _change(self, change_name: pb.ChangeName, started_at: int) -> Change:
+        reasons, revision = self._reasons, change_name.revision
+        if change_name.HasField("type"):
+            resource = self._context.resource(change_name.type)
+            self._context.require(self._caller, "get", resource, change_name.namespace, change_name.name)
+            key = resource.key(change_name.namespace, change_name.name)
+            if await reasons.run_rule(timeline_of, await reasons.view(self._caller), key) is None:
+                raise not_found(resource.plural, change_name.name, group=resource.group)
+            revision = await reasons.run_rule(
                 attempts.last_change, await reasons.unrestricted_view(), key, self._plan, started_at
             )
         return await reasons.change(await reasons.view(self._caller), pb.ChangeName(revision=revision), self._caller)
@@ -104,7 +104,7 @@ class UndoCall:
         view = await self._reasons.unrestricted_view()
         plan = [entry for entry in plan if not entry.step.conflicts]
         since = forecast.revision or view.revision
-        doomed = await self._reasons.reasoned(losses.losses, view, change, plan, forecast.removed, since)
+        doomed = await self._reasons.run_rule(losses.losses, view, change, plan, forecast.removed, since)
         visible = [loss for loss in doomed if self._may("get", loss.timeline)]
         return msgspec.structs.replace(
             result,
