@@ -1,13 +1,13 @@
 """Approves CertificateSigningRequests that match the rules, signs approved ones, and deletes old ones.
 
-Three of Kubernetes' controllers in one, since each looks at the same object when it changes:
+This combines three Kubernetes controllers, because they all react to the same objects:
 
-- the approver lets agents have their own certificates: a request for a node's client certificate, by a user who may
-  create `certificatesigningrequests/nodeclient` (or `selfnodeclient`, for the node's own name). All others need manual
-  approval: `certificate approve`.
-- the signer serves the four signers named kubernetes.io/…, each with its rules on subject, names and usages; a request
-  that breaks them gets the condition Failed, with the reason. Requests for other signers are left to those signers.
-- the cleaner removes requests that were decided an hour ago, and those still undecided after a day.
+- The approver approves a request for a node's client certificate if its user may create
+  `certificatesigningrequests/nodeclient` (or `selfnodeclient`, for the node's own name). All other requests need
+  `steer certificate approve`.
+- The signer implements the four kubernetes.io/… signers, each with its rules for subject, names and usages. A request
+  that breaks the rules gets a Failed condition with the reason. Requests for other signers are not signed.
+- The cleaner deletes requests an hour after their decision, and undecided requests after a day.
 
 Source: Kubernetes' "Certificates and Certificate Signing Requests" and pkg/controller/certificates.
 """
@@ -41,7 +41,7 @@ SIGNERS: Final = (CLIENT, KUBELET_CLIENT, KUBELET_SERVING, LEGACY)
 LIFE_S: Final = 365 * 24 * 3600  # lifetime of a signed certificate, unless a shorter one was requested
 DECIDED_S: Final = 3600.0  # how long a request that was approved or denied is kept
 PENDING_S: Final = 24 * 3600.0  # how long an undecided request is kept
-SLACK_S: Final = 1.0  # several that expire together go in one batch
+SLACK_S: Final = 1.0  # lets requests that expire together be deleted in one batch
 APPROVED, DENIED, FAILED = "Approved", "Denied", "Failed"
 
 # Request, usages, seconds -> certificate; raises CertificateError.
@@ -82,7 +82,7 @@ class CertificateSigningRequest(KubeObject, frozen=True):
     status: Status = field(default_factory=Status)
 
     def has(self, condition: str) -> bool:
-        return any(held.type == condition for held in self.status.conditions)
+        return any(entry.type == condition for entry in self.status.conditions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,9 +90,9 @@ class View:
     """A CertificateSigningRequest, with the results of its authorization and signing.
 
     Attributes:
-    allowed: why the approver may approve it ("": it may not).
-    certificate: what the signer would issue; empty while nothing may be signed.
-    problem: why it cannot sign.
+        allowed: the message for an automatic approval, or "" if the request does not qualify.
+        certificate: the signed certificate. Empty unless the request is approved and valid.
+        problem: why an approved request cannot be signed.
     """
 
     request: CertificateSigningRequest
@@ -104,22 +104,22 @@ class View:
 def reconcile(view: View, now: dt.datetime) -> Result:
     """Approve, sign, fail or delete one request."""
     plan, request = Plan(), view.request
-    left = _left(request, now)
-    if left <= 0:
+    remaining_s = _remaining_s(request, now)
+    if remaining_s <= 0:
         plan.add(
             Delete(CertificateSigningRequest, request.name, uid=request.uid),
             f"delete certificate request {request.name}: it has expired",
         )
         return plan.result()
-    plan.again(left + SLACK_S)
-    held = [_document(condition) for condition in request.status.conditions]
+    plan.again(remaining_s + SLACK_S)
+    existing = [_document(condition) for condition in request.status.conditions]
     if view.allowed:
         approved = _condition(APPROVED, "AutoApproved", view.allowed, now)
         plan.add(
             Patch(
                 CertificateSigningRequest,
                 request.name,
-                {"status": {"conditions": [*held, approved]}},
+                {"status": {"conditions": [*existing, approved]}},
                 subresource="approval",
                 uid=request.uid,
             ),
@@ -128,7 +128,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     elif view.problem:
         failed = _condition(FAILED, "SignerValidationFailure", view.problem, now)
         plan.add(
-            UpdateStatus(CertificateSigningRequest, request.name, {"conditions": [*held, failed]}, uid=request.uid),
+            UpdateStatus(CertificateSigningRequest, request.name, {"conditions": [*existing, failed]}, uid=request.uid),
             f"certificate request {request.name} cannot be signed: {view.problem}",
         )
     elif view.certificate:
@@ -140,12 +140,12 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     return plan.result()
 
 
-def _left(request: CertificateSigningRequest, now: dt.datetime) -> float:
-    """Seconds that a request is still kept."""
+def _remaining_s(request: CertificateSigningRequest, now: dt.datetime) -> float:
+    """Return the seconds until a request is deleted."""
     decided = [c for c in request.status.conditions if c.type in (APPROVED, DENIED, FAILED)]
     since = max((c.last_update_time or "" for c in decided), default="") or request.metadata.creation_timestamp
-    kept = DECIDED_S if decided else PENDING_S
-    return kept - (now - parse_time(since)).total_seconds() if since else kept
+    ttl_s = DECIDED_S if decided else PENDING_S
+    return ttl_s - (now - parse_time(since)).total_seconds() if since else ttl_s
 
 
 def _condition(kind: str, reason: str, message: str, now: dt.datetime) -> dict[str, Any]:
@@ -178,48 +178,52 @@ _CLIENT_USAGES: Final = frozenset(("digital signature", "key encipherment", "cli
 _SERVING_USAGES: Final = frozenset(("digital signature", "key encipherment", "server auth"))
 
 
-def problem_of(signer: str, wanted: RequestedSubject, usages: Sequence[str]) -> str:
-    """Why one of the four signers does not sign a request; "": it does."""
-    given = frozenset(usages)
+def problem_of(signer: str, subject: RequestedSubject, usages: Sequence[str]) -> str:
+    """Return why a built-in signer rejects a request, or "" if it accepts it."""
+    requested = frozenset(usages)
     match signer:
         case "kubernetes.io/kube-apiserver-client":
-            if "client auth" not in given or not given <= _CLIENT_USAGES:
+            if "client auth" not in requested or not requested <= _CLIENT_USAGES:
                 return (
                     "usages did not match: this signer requires client auth, and also allows digital signature and key "
                     "encipherment"
                 )
         case "kubernetes.io/kube-apiserver-client-kubelet":
             return (
-                _node_problem(wanted)
-                or _only(wanted.names, wanted.others)
-                or _usages(given, _CLIENT_USAGES, "client auth")
+                _node_problem(subject)
+                or _forbidden_names(subject.names, subject.others)
+                or _usage_problem(requested, _CLIENT_USAGES, "client auth")
             )
         case "kubernetes.io/kubelet-serving":
-            if not wanted.names:
+            if not subject.names:
                 return "at least one DNS name or IP address is required"
-            return _node_problem(wanted) or _only(wanted.others) or _usages(given, _SERVING_USAGES, "server auth")
+            return (
+                _node_problem(subject)
+                or _forbidden_names(subject.others)
+                or _usage_problem(requested, _SERVING_USAGES, "server auth")
+            )
     return ""
 
 
-def _node_problem(wanted: RequestedSubject) -> str:
-    if wanted.organisations != (NODES,):
+def _node_problem(subject: RequestedSubject) -> str:
+    if subject.organisations != (NODES,):
         return f"subject organization is not {NODES}"
-    if len(wanted.common_names) != 1 or not wanted.common_names[0].startswith(NODE_PREFIX):
+    if len(subject.common_names) != 1 or not subject.common_names[0].startswith(NODE_PREFIX):
         return f"subject common name does not begin with {NODE_PREFIX}"
     return ""
 
 
-def _only(*unwanted: tuple[str, ...]) -> str:
-    found = [name for names in unwanted for name in names]
-    return f"the names {', '.join(found)} are not allowed in this certificate" if found else ""
+def _forbidden_names(*unwanted: tuple[str, ...]) -> str:
+    forbidden = [name for names in unwanted for name in names]
+    return f"the names {', '.join(forbidden)} are not allowed in this certificate" if forbidden else ""
 
 
-def _usages(given: frozenset[str], allowed: frozenset[str], needed: str) -> str:
-    wanted = ", ".join(sorted(allowed))
+def _usage_problem(requested: frozenset[str], allowed: frozenset[str], needed: str) -> str:
+    accepted = ", ".join(sorted(allowed))
     return (
         ""
-        if {needed, "digital signature"} <= given <= allowed
-        else f"usages did not match: this signer accepts {wanted}"
+        if {needed, "digital signature"} <= requested <= allowed
+        else f"usages did not match: this signer accepts {accepted}"
     )
 
 
@@ -228,17 +232,13 @@ def _usages(given: frozenset[str], allowed: frozenset[str], needed: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """The signer that this controller needs.
-
-    Attributes:
-    sign: issues what a request asks for.
-    """
+    """The function that signs certificates."""
 
     sign: Sign
 
 
 class CertificateController(Controller[str, View]):
-    """Looks at a request when it changes."""
+    """Reconciles a request when it changes."""
 
     name = NAME
     options = Options
@@ -261,22 +261,22 @@ class CertificateController(Controller[str, View]):
         if request is None:
             return None
         spec = request.spec
-        over = request.status.certificate or request.has(DENIED) or request.has(FAILED)
-        if over or spec.signer_name not in SIGNERS:
+        is_finished = request.status.certificate or request.has(DENIED) or request.has(FAILED)
+        if is_finished or spec.signer_name not in SIGNERS:
             return View(request)
         try:
             pem = base64.b64decode(spec.request)
-            wanted = requested_subject(pem)
+            subject = requested_subject(pem)
         except (binascii.Error, CertificateError) as error:
             return (
                 View(request, problem=f"unable to parse the request: {error}")
                 if request.has(APPROVED)
                 else View(request)
             )
-        problem = problem_of(spec.signer_name, wanted, spec.usages)
+        problem = problem_of(spec.signer_name, subject, spec.usages)
         if not request.has(APPROVED):
-            ours = spec.signer_name == KUBELET_CLIENT and not problem
-            return View(request, allowed=await self._allowed(request, wanted) if ours else "")
+            is_node_request = spec.signer_name == KUBELET_CLIENT and not problem
+            return View(request, allowed=await self._approval_message(request, subject) if is_node_request else "")
         if problem:
             return View(request, problem=problem)
         try:
@@ -285,12 +285,12 @@ class CertificateController(Controller[str, View]):
         except CertificateError as error:
             return View(request, problem=str(error))
 
-    async def _allowed(self, request: CertificateSigningRequest, wanted: RequestedSubject) -> str:
-        """Why a node's request may be approved; "": a person decides."""
+    async def _approval_message(self, request: CertificateSigningRequest, subject: RequestedSubject) -> str:
+        """Return the approval message if the user may get a node certificate, or "" if approval is manual."""
         spec = request.spec
-        own = wanted.common_names == (spec.username,)
+        is_own_name = subject.common_names == (spec.username,)
         for subresource, description in (("selfnodeclient", "self kubelet client"), ("nodeclient", "kubelet client")):
-            if subresource == "selfnodeclient" and not own:
+            if subresource == "selfnodeclient" and not is_own_name:
                 continue
             review = {
                 "apiVersion": "authorization.k8s.io/v1",

@@ -1,8 +1,7 @@
-"""ClusterRole aggregation: a role with an aggregation rule has the rules of all roles that its selectors find.
+"""Sets the rules of an aggregated ClusterRole to those of all roles that its selectors match.
 
-Roles are taken in the order of their names, equal rules once. The rules of an aggregated role have only this writer:
-whatever else is written there is replaced. `view` goes into `edit`, which goes into `admin`; each step is a round of
-its own.
+Roles are merged in name order, without duplicate rules. Any other edit to an aggregated role's rules is overwritten.
+Nested aggregation (`view` into `edit` into `admin`) takes one round per level.
 """
 
 from __future__ import annotations
@@ -21,21 +20,21 @@ NAME = "clusterrole-aggregation-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """An aggregated role, and all roles there are."""
+    """An aggregated role, and all ClusterRoles."""
 
     role: ClusterRole
     roles: tuple[ClusterRole, ...]
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the protocol's shape
-    """Make the rules those of the roles that the selectors find."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Replace the role's rules with those of the matching roles."""
     role = view.role
     assert role.aggregation_rule is not None
-    selectors = [from_label_selector(one) for one in role.aggregation_rule.cluster_role_selectors or ()]
+    selectors = [from_label_selector(selector) for selector in role.aggregation_rule.cluster_role_selectors or ()]
     rules: list[dict[str, Any]] = []
     sources = []
-    for source in sorted(view.roles, key=lambda one: one.name):
-        if source.name == role.name or not any(one.matches(source.metadata.labels) for one in selectors):
+    for source in sorted(view.roles, key=lambda other: other.name):
+        if source.name == role.name or not any(selector.matches(source.metadata.labels) for selector in selectors):
             continue
         sources.append(source.name)
         rules += (rule for rule in source.rules or () if rule not in rules)
@@ -46,7 +45,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the pro
 
 
 class ClusterRoleAggregationController(Controller[str, View]):
-    """Looks at every aggregated role whenever any role changes: there are few of both."""
+    """Reconciles every aggregated role when any role changes. This is cheap, because there are few roles."""
 
     name = NAME
     reconcile = staticmethod(reconcile)

@@ -1,7 +1,7 @@
 """Keeps the service account `default` and the ConfigMap `kube-root-ca.crt` in every namespace.
 
-A namespace begins with both (the API makes them in its transaction); this puts back what somebody deletes or changes,
-and makes them in namespaces of a cluster that is older than they are. A namespace that is being deleted is left alone.
+The API creates both in the same transaction as the namespace. This controller restores them after a deletion or a change
+to the CA, and adds them to older namespaces that lack them. Terminating namespaces are skipped.
 """
 
 from __future__ import annotations
@@ -27,9 +27,8 @@ class View:
     """The state of one namespace's default service account and CA ConfigMap.
 
     Attributes:
-    has_account: whether the account is there.
-    config_map: the data of the ConfigMap; None: it is not there.
-    root_ca: what it should contain.
+        config_map: the ConfigMap's data, or None if it does not exist.
+        root_ca: the certificate that the ConfigMap should contain.
     """
 
     namespace: str
@@ -38,28 +37,28 @@ class View:
     root_ca: str
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the runtime's shape
-    """Make what is missing."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Create the missing objects, and repair the ConfigMap's data."""
     plan = Plan()
-    where = {"namespace": view.namespace}
+    scope = {"namespace": view.namespace}
     if not view.has_account:
         document: dict[str, Any] = {
             "apiVersion": "v1",
             "kind": "ServiceAccount",
-            "metadata": {"name": ACCOUNT, **where},
+            "metadata": {"name": ACCOUNT, **scope},
         }
         plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no service account {ACCOUNT}")
     if view.config_map is None:
         document = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": ROOT_CA, **where},
+            "metadata": {"name": ROOT_CA, **scope},
             "data": {KEY: view.root_ca},
         }
         plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no {ROOT_CA}")
     elif view.config_map != {KEY: view.root_ca}:
-        others = dict.fromkeys(view.config_map.keys() - {KEY})
-        patch = {"data": {**others, KEY: view.root_ca}}
+        removed_keys = dict.fromkeys(view.config_map.keys() - {KEY})
+        patch = {"data": {**removed_keys, KEY: view.root_ca}}
         plan.add(
             Patch(ConfigMap, ROOT_CA, patch, view.namespace),
             f"{ROOT_CA} in namespace {view.namespace} does not contain the cluster's CA",
@@ -69,17 +68,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """The CA certificate that this controller publishes.
-
-    Attributes:
-    root_ca: the CA with which pods verify the API server (PEM).
-    """
+    """The CA certificate (PEM) with which pods verify the API server."""
 
     root_ca: str
 
 
 class ServiceAccountController(Controller[str, View]):
-    """Looks at a namespace when it appears, and when one of the two in it changes."""
+    """Reconciles a namespace when it is created, its default account is deleted, or its CA ConfigMap changes."""
 
     name = NAME
     options = Options

@@ -1,8 +1,8 @@
-"""Secrets of type kubernetes.io/service-account-token: filled with a token of the account that they name.
+"""Fills each Secret of type kubernetes.io/service-account-token with a token for its service account.
 
-Such a token never expires; it is for clients that cannot ask for tokens by itself. The Secret names its account in an
-annotation; this adds the token, the cluster's CA and the namespace, and the account's uid. It removes the Secret when
-the account is gone (or replaced by another of the same name), which invalidates the token.
+These tokens never expire. They are for clients that cannot request tokens themselves. The Secret names its account in
+an annotation, and the controller adds the token, the cluster's CA, the namespace and the account's UID. When the
+account is deleted or recreated, the controller deletes the Secret, which invalidates the token.
 """
 
 from __future__ import annotations
@@ -32,16 +32,16 @@ class View:
     """A token Secret, its service account, and the data that it should contain.
 
     Attributes:
-    account_uid: of the account that the Secret names; empty: there is none.
-    wanted: what the Secret should hold: a fresh token where it has none.
+        account_uid: the UID of the account that the Secret names. Empty if that account does not exist.
+        desired_data: base64-encoded entries. They include a new token only if the Secret has none.
     """
 
     secret: Secret
     account_uid: str
-    wanted: Mapping[str, str]
+    desired_data: Mapping[str, str]
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the runtime's shape
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Fill the Secret, or remove it."""
     plan, secret = Plan(), view.secret
     annotations = secret.metadata.annotations
@@ -53,7 +53,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
         )
         return plan.result()
     patch: dict[str, Any] = {}
-    missing = {key: value for key, value in view.wanted.items() if secret.data.get(key) != value}
+    missing = {key: value for key, value in view.desired_data.items() if secret.data.get(key) != value}
     if missing:
         patch["data"] = missing
     if uid != view.account_uid:
@@ -71,8 +71,8 @@ class Options:
     """The CA certificate and the token signer that this controller needs.
 
     Attributes:
-    root_ca: the CA with which a token's holder verifies the API server (PEM).
-    sign: makes a token.
+        root_ca: the CA with which a token's holder verifies the API server (PEM).
+        sign: issues a token.
     """
 
     root_ca: str
@@ -80,7 +80,7 @@ class Options:
 
 
 class ServiceAccountTokenController(Controller[NamespacedName, View]):
-    """Looks at a Secret that names an account when it or the account changes."""
+    """Reconciles a token Secret when it changes, or when its account is created or deleted."""
 
     name = NAME
     options = Options
@@ -102,9 +102,9 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
             if old is not None and new is not None and old.uid == new.uid:
                 return
             changed = new if new is not None else old
-            for held in self._secrets.list(changed.namespace):
-                if held.metadata.annotations.get(ACCOUNT_NAME) == changed.name:
-                    enqueue((held.namespace, held.name), self._accounts.change_revision)
+            for cached in self._secrets.list(changed.namespace):
+                if cached.metadata.annotations.get(ACCOUNT_NAME) == changed.name:
+                    enqueue((cached.namespace, cached.name), self._accounts.change_revision)
 
         self._secrets.subscribe(secret)
         self._accounts.subscribe(account)
@@ -123,8 +123,8 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
             return None
         account = self._accounts.get(namespace, secret.metadata.annotations.get(ACCOUNT_NAME, ""))
         uid = account.uid if account is not None and not account.deleting else ""
-        wanted = {"ca.crt": self._root_ca, "namespace": namespace}
-        encoded = {key: base64.b64encode(value.encode()).decode() for key, value in wanted.items()}
+        desired_data = {"ca.crt": self._root_ca, "namespace": namespace}
+        encoded = {key: base64.b64encode(value.encode()).decode() for key, value in desired_data.items()}
         if uid and not secret.data.get("token"):
             token = self._sign(namespace, account.name, uid, name) if account is not None else ""
             encoded["token"] = base64.b64encode(token.encode()).decode()

@@ -1,6 +1,6 @@
 """Event expiry: Events are deleted after an hour (Kubernetes' --event-ttl).
 
-An event written by hand may carry an old timestamp: it stays for an hour after it was written all the same.
+An Event is kept for at least an hour after its creation, even if its own timestamps are older.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from steersman.clock import parse_time
 
 NAME = "event-expiry-controller"
 EVENT_TTL_S = 3600.0
-SLACK_S = 1.0  # several that expire together go in one batch
+SLACK_S = 1.0  # lets Events that expire together be deleted in one batch
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,20 +26,20 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Delete the event when it was last seen, and written, an hour ago."""
+    """Delete an Event an hour after its latest timestamp."""
     event = view.event
     timestamps = (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)
     ages = [(now - parse_time(text)).total_seconds() for text in timestamps if text]
-    left = EVENT_TTL_S - min(ages) if ages else 0.0
-    if left > 0:
-        return Result(requeue_after=left + SLACK_S)
+    remaining_s = EVENT_TTL_S - min(ages) if ages else 0.0
+    if remaining_s > 0:
+        return Result(requeue_after=remaining_s + SLACK_S)
     last_seen = timestamps[0] or timestamps[1] or timestamps[2]
     reason = f"event {event.name} was last seen {last_seen}, more than {EVENT_TTL_S:g} s ago"
     return Result((Delete(EventAge, event.name, event.namespace, uid=event.uid),), None, (reason,))
 
 
 class EventExpiryController(Controller[NamespacedName, View]):
-    """Looks at each event once an hour after it was last seen."""
+    """Reconciles an Event when it is created, and again when it is due to expire."""
 
     name = NAME
     reconcile = staticmethod(reconcile)

@@ -1,17 +1,20 @@
 """Garbage collection: deletes an object when none of its owners exists any more.
 
-Owners are named by `metadata.ownerReferences`, by uid. The three ways to delete an owner:
-- background: the API removes it at once; its dependents are found ownerless here and deleted.
-- foreground: the API sets the finalizer `foregroundDeletion`; dependents are deleted first, and when none is left that
-  blocks its owner's deletion, the finalizer is removed.
-  Objects that own each other in a cycle do not wait for one another.
-- orphan: the finalizer `orphan`; dependents lose their reference, then the finalizer is removed.
+`metadata.ownerReferences` identifies owners by UID. An owner is deleted with one of three propagation policies:
 
-An owner that no cache shows is read live before it counts as absent: a cache may be behind, and a wrong deletion cannot
-be undone. Only an owner whose deletion was seen is remembered as absent, since uids are never used twice. A failed read
-says nothing about the uid, because the reference may have the wrong namespace, kind or name. A reference to a kind that is
-not served counts as present, because nothing can be known of it. The caches of most kinds keep only what can matter
-here: what has owners, finalizers or a deletion timestamp (`informers`); of other objects only the deletion is reported.
+- Background: the API removes the owner at once, and this controller then deletes its dependents.
+- Foreground: the API adds the finalizer `foregroundDeletion`. The dependents are deleted first, and the finalizer is
+  removed when no blocking dependent remains. Objects in an ownership cycle do not wait for each other.
+- Orphan: the API adds the finalizer `orphan`. The dependents lose their reference, and then the finalizer is removed.
+
+An owner that is in no cache is read from the API before it counts as absent, because a cache may be stale and a wrong
+deletion cannot be undone. A UID is remembered as absent only if its deletion was observed, which is safe because UIDs
+are never reused. A failed read proves nothing about the UID: the reference may have the wrong namespace, kind or name.
+An owner whose kind is not served cannot be checked, so it counts as present.
+
+Most caches keep only objects that have owners, finalizers or a deletion timestamp (see `informers`). For other objects,
+they report only the deletion.
+
 Source of the rules: k8s.io/kubernetes/pkg/controller/garbagecollector.
 """
 
@@ -35,11 +38,11 @@ from steersman.types import KubeObject, OwnerReference
 NAME = "generic-garbage-collector"
 FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
-ABSENT_REMEMBERED = 10_000  # uids of owners known to be gone; a forgotten one is read live again
+ABSENT_REMEMBERED = 10_000  # UIDs of deleted owners; after eviction from this set, an owner is read from the API again
 
 
 class Owner(Enum):
-    """What is known of an owner."""
+    """The state of an owner."""
 
     PRESENT = "present"
     ABSENT = "absent"
@@ -57,13 +60,13 @@ class Key(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Dependent:
-    """An object that names the one looked at as its owner."""
+    """An object with an owner reference to the reconciled object."""
 
     key: Key
     obj: KubeObject
     reference: OwnerReference
     has_other_owner: bool = False
-    in_circle: bool = False  # it is among the owners of the one looked at, or of its owners, …
+    in_cycle: bool = False  # it is also a direct or indirect owner of the reconciled object
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,10 +74,9 @@ class View:
     """An object with the state of its owners and its dependents.
 
     Attributes:
-    key, obj: the object looked at.
-    owners: what is known of each of its owners, by uid.
-    dependents: objects that name it as their owner; only filled while it is being deleted with a finalizer of ours.
-    has_dependents: whether it owns anything; only filled while an owner waits for it.
+        owners: the state of each owner, by UID.
+        dependents: the objects that it owns. Set only while it is being deleted.
+        has_dependents: whether it owns anything. Set only while an owner waits for its deletion.
     """
 
     key: Key
@@ -84,8 +86,8 @@ class View:
     has_dependents: bool = False
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Delete the object, its dependents, or references, as its owners and finalizers ask."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Delete the object, its dependents or stale references, as its owners and finalizers require."""
     plan = Plan()
     finalizers = view.obj.metadata.finalizers
     if view.obj.deleting:
@@ -103,22 +105,22 @@ def _check_owners(view: View, plan: Plan) -> None:
     obj, references = view.obj, view.obj.metadata.owner_references
     states = {ref.uid: view.owners.get(ref.uid, Owner.PRESENT) for ref in references}
     if Owner.INVALID in states.values():
-        wrong = next(ref for ref in references if states[ref.uid] is Owner.INVALID)
+        invalid = next(ref for ref in references if states[ref.uid] is Owner.INVALID)
         message = (
-            f"a cluster-scoped object cannot be owned by the namespaced {_named(wrong)}: it will not be garbage "
+            f"a cluster-scoped object cannot be owned by the namespaced {_owner_title(invalid)}: it will not be garbage "
             "collected"
         )
         plan.add(RecordEvent(reference(obj), WARNING, "OwnerRefInvalidNamespace", message), message)
-    solid = [ref for ref in references if states[ref.uid] in (Owner.PRESENT, Owner.INVALID)]
-    lost = [ref for ref in references if states[ref.uid] is Owner.ABSENT]
+    existing = [ref for ref in references if states[ref.uid] in (Owner.PRESENT, Owner.INVALID)]
+    absent = [ref for ref in references if states[ref.uid] is Owner.ABSENT]
     blocking = [ref for ref in references if states[ref.uid] is Owner.WAITING]
-    if not lost and not blocking:
+    if not absent and not blocking:
         return
-    if solid:
-        gone = [*lost, *blocking]
+    if existing:
+        stale = [*absent, *blocking]
         plan.add(
-            _drop_references(view.key, obj, [ref.uid for ref in gone]),
-            f"remove the owner references to {', '.join(_named(ref) for ref in gone)}: another owner remains",
+            _drop_references(view.key, obj, [ref.uid for ref in stale]),
+            f"remove the owner references to {', '.join(_owner_title(ref) for ref in stale)}: another owner remains",
         )
         return
     waiting_with_dependents = blocking and view.has_dependents
@@ -128,17 +130,17 @@ def _check_owners(view: View, plan: Plan) -> None:
         propagation = "Foreground"
     else:
         propagation = "Background"
-    why = "no longer exists" if lost and not blocking else "is being deleted and waits for its dependents"
-    owner = _named((blocking or lost)[0])
+    owner_state = "no longer exists" if absent and not blocking else "is being deleted and waits for its dependents"
+    owner = _owner_title((blocking or absent)[0])
     plan.add(
         Delete(view.key.kind, obj.name, obj.namespace, uid=obj.uid, propagation=propagation),
-        f"delete {obj.name}: its owner {owner} {why}",
+        f"delete {obj.name}: its owner {owner} {owner_state}",
     )
 
 
 def _foreground(view: View, plan: Plan) -> None:
-    """Delete the dependents; let the owner go when none is left that blocks it."""
-    blocking = [d for d in view.dependents if d.reference.block_owner_deletion and not d.in_circle]
+    """Delete the dependents, and remove the owner's finalizer when no blocking dependent remains."""
+    blocking = [d for d in view.dependents if d.reference.block_owner_deletion and not d.in_cycle]
     for dependent in view.dependents:
         if dependent.obj.deleting:
             continue
@@ -166,7 +168,7 @@ def _foreground(view: View, plan: Plan) -> None:
 
 
 def _orphan(view: View, plan: Plan) -> None:
-    """Remove the reference from every dependent, then let the owner go."""
+    """Remove the owner reference from every dependent, and then the owner's finalizer."""
     for dependent in view.dependents:
         plan.add(
             _drop_references(dependent.key, dependent.obj, [view.obj.uid]),
@@ -177,11 +179,11 @@ def _orphan(view: View, plan: Plan) -> None:
 
 
 def _drop_references(key: Key, obj: KubeObject, uids: Sequence[str]) -> Patch:
-    rest = [ref.to_dict() for ref in obj.metadata.owner_references if ref.uid not in uids]
+    remaining = [ref.to_dict() for ref in obj.metadata.owner_references if ref.uid not in uids]
     return Patch(
         key.kind,
         obj.name,
-        {"metadata": {"ownerReferences": rest}},
+        {"metadata": {"ownerReferences": remaining}},
         obj.namespace,
         uid=obj.uid,
         revision=obj.metadata.resource_version,
@@ -189,23 +191,23 @@ def _drop_references(key: Key, obj: KubeObject, uids: Sequence[str]) -> Patch:
 
 
 def _drop_finalizer(view: View, finalizer: str) -> Patch:
-    rest = [name for name in view.obj.metadata.finalizers if name != finalizer]
+    remaining = [name for name in view.obj.metadata.finalizers if name != finalizer]
     return Patch(
         view.key.kind,
         view.obj.name,
-        {"metadata": {"finalizers": rest}},
+        {"metadata": {"finalizers": remaining}},
         view.obj.namespace,
         uid=view.obj.uid,
         revision=view.obj.metadata.resource_version,
     )
 
 
-def _named(ref: OwnerReference) -> str:
+def _owner_title(ref: OwnerReference) -> str:
     return f"{ref.kind} {ref.name}"
 
 
 class GarbageCollector(Controller[Key, View]):
-    """Looks at objects whose owners changed, and at owners that are being deleted."""
+    """Reconciles objects whose owners changed, and owners that are being deleted."""
 
     name = NAME
     reconcile = staticmethod(reconcile)
@@ -218,43 +220,41 @@ class GarbageCollector(Controller[Key, View]):
     def watch(self, enqueue: Enqueue) -> None:
         self._informers.subscribe(partial(self._watch, enqueue))
 
-    def _watch(self, enqueue: Enqueue, one: Informer) -> None:
+    def _watch(self, enqueue: Enqueue, informer: Informer) -> None:
         def changed(old: Any, new: Any) -> None:
             if new is None:
-                self._gone(one, old, enqueue)
+                self._on_deleted(informer, old, enqueue)
                 return
             meta = new.metadata
             if old is None:
-                if not self._owners_stay(new):
-                    enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
+                if not self._has_live_owners(new):
+                    enqueue(Key(informer.kind, new.namespace, new.name), meta.revision)
             elif meta.owner_references != old.metadata.owner_references:
-                enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
-                kept = {ref.uid for ref in meta.owner_references}
-                lost = [ref for ref in old.metadata.owner_references if ref.uid not in kept]
-                self._enqueue_waiting(lost, new.namespace, meta.revision, enqueue)
+                enqueue(Key(informer.kind, new.namespace, new.name), meta.revision)
+                owner_uids = {ref.uid for ref in meta.owner_references}
+                removed = [ref for ref in old.metadata.owner_references if ref.uid not in owner_uids]
+                self._enqueue_waiting(removed, new.namespace, meta.revision, enqueue)
             if new.deleting and (FOREGROUND in meta.finalizers or ORPHAN in meta.finalizers):
-                enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
+                enqueue(Key(informer.kind, new.namespace, new.name), meta.revision)
 
-        one.cache.subscribe(changed)
-        one.cache.on_gap(partial(self._look_at_all, enqueue))
+        informer.cache.subscribe(changed)
+        informer.cache.on_gap(partial(self._enqueue_all_dependents, enqueue))
 
-    def _owners_stay(self, obj: KubeObject) -> bool:
-        """Whether the caches show all its owners, and none is being deleted. Their deletion will be seen; until then
-        there is nothing to do.
-        """
-        owners = (self._cached(ref, obj.namespace) for ref in obj.metadata.owner_references)
+    def _has_live_owners(self, obj: KubeObject) -> bool:
+        """Return whether all owners are cached and not terminating. Their deletion will then trigger a reconcile."""
+        owners = (self._cached_owner(ref, obj.namespace) for ref in obj.metadata.owner_references)
         return all(owner is not None and not owner[1].deleting for owner in owners)
 
-    def _look_at_all(self, enqueue: Enqueue) -> None:
-        """Owners may have been deleted without our noticing."""
-        for one in self._informers:
-            for obj in one.cache.list():
+    def _enqueue_all_dependents(self, enqueue: Enqueue) -> None:
+        """Enqueue every object that has owners, because a gap in a watch may have hidden a deletion."""
+        for informer in self._informers:
+            for obj in informer.cache.list():
                 if obj.metadata.owner_references:
-                    enqueue(Key(one.kind, obj.namespace, obj.name), 0)
+                    enqueue(Key(informer.kind, obj.namespace, obj.name), 0)
 
-    def _gone(self, one: Informer, old: Any, enqueue: Enqueue) -> None:
-        """An object was deleted: look at what it owned, and at owners that waited for it."""
-        cause = one.cache.change_revision
+    def _on_deleted(self, informer: Informer, old: Any, enqueue: Enqueue) -> None:
+        """Enqueue a deleted object's dependents, and the owners that waited for it."""
+        cause = informer.cache.change_revision
         if cause:  # 0 after a relist, which also omits existing objects that the cache no longer needs
             self._remember_absent(old.uid)
         for dependent in self._dependents(old):
@@ -262,9 +262,9 @@ class GarbageCollector(Controller[Key, View]):
         self._enqueue_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)
 
     def _enqueue_waiting(self, refs: Iterable[OwnerReference], namespace: str, cause: int, enqueue: Enqueue) -> None:
-        """Look at owners that may have waited for an object that is no longer their dependent."""
+        """Enqueue terminating owners that have lost a dependent."""
         for ref in refs:
-            owner = self._cached(ref, namespace)
+            owner = self._cached_owner(ref, namespace)
             if owner is not None and owner[1].deleting:
                 enqueue(Key(owner[0].kind, owner[1].namespace, owner[1].name), cause)
 
@@ -273,40 +273,44 @@ class GarbageCollector(Controller[Key, View]):
         if len(self._absent) > ABSENT_REMEMBERED:
             self._absent.popitem(last=False)
 
-    def _dependents(self, owner: KubeObject, above: Set[str] = frozenset()) -> list[Dependent]:
-        """What names an object as its owner; `above`: the owners of that one, and theirs."""
-        found, uid = [], owner.uid
-        for one in self._informers:
-            for obj in one.cache.by_index("owners", uid):
+    def _dependents(self, owner: KubeObject, ancestors: Set[str] = frozenset()) -> list[Dependent]:
+        """Return an owner's dependents. `ancestors` holds the UIDs of its own direct and indirect owners."""
+        dependents, uid = [], owner.uid
+        for informer in self._informers:
+            for obj in informer.cache.by_index("owners", uid):
                 if owner.namespace not in ("", obj.namespace):
                     continue  # a namespaced object owns nothing outside its namespace
                 references = obj.metadata.owner_references
                 ref = next(r for r in references if r.uid == uid)
-                others = any(r.uid != uid and r.uid not in self._absent for r in references)
-                found.append(Dependent(Key(one.kind, obj.namespace, obj.name), obj, ref, others, obj.uid in above))
-        return found
+                has_other_owner = any(r.uid != uid and r.uid not in self._absent for r in references)
+                dependents.append(
+                    Dependent(
+                        Key(informer.kind, obj.namespace, obj.name), obj, ref, has_other_owner, obj.uid in ancestors
+                    )
+                )
+        return dependents
 
-    def _above(self, obj: KubeObject) -> set[str]:
-        """The uids of an object's owners, of theirs, and so on, as far as caches show them."""
-        found: set[str] = set()
-        waiting = [obj]
-        while waiting:
-            one = waiting.pop()
-            for ref in one.metadata.owner_references:
-                owner = None if ref.uid in found else self._cached(ref, one.namespace)
-                found.add(ref.uid)
+    def _ancestor_uids(self, obj: KubeObject) -> set[str]:
+        """Return the UIDs of an object's direct and indirect owners, as far as the caches show them."""
+        uids: set[str] = set()
+        to_visit = [obj]
+        while to_visit:
+            current = to_visit.pop()
+            for ref in current.metadata.owner_references:
+                owner = None if ref.uid in uids else self._cached_owner(ref, current.namespace)
+                uids.add(ref.uid)
                 if owner is not None:
-                    waiting.append(owner[1])
-        return found
+                    to_visit.append(owner[1])
+        return uids
 
-    def _cached(self, ref: OwnerReference, namespace: str) -> tuple[Informer, Any] | None:
-        one = self._kind(ref)
-        if one is None:
+    def _cached_owner(self, ref: OwnerReference, namespace: str) -> tuple[Informer, Any] | None:
+        informer = self._informer_for(ref)
+        if informer is None:
             return None
-        obj = one.cache.get(namespace if one.namespaced else "", ref.name)
-        return (one, obj) if obj is not None and obj.uid == ref.uid else None
+        obj = informer.cache.get(namespace if informer.namespaced else "", ref.name)
+        return (informer, obj) if obj is not None and obj.uid == ref.uid else None
 
-    def _kind(self, ref: OwnerReference) -> Informer | None:
+    def _informer_for(self, ref: OwnerReference) -> Informer | None:
         return self._informers.find(ref.api_version.rpartition("/")[0], ref.kind)
 
     async def observe(self, key: Key, failure: Failure | None) -> View | None:  # noqa: ARG002
@@ -315,27 +319,27 @@ class GarbageCollector(Controller[Key, View]):
         if obj is None:
             return None
         if obj.deleting:
-            return View(key, obj, dependents=tuple(self._dependents(obj, self._above(obj))))
+            return View(key, obj, dependents=tuple(self._dependents(obj, self._ancestor_uids(obj))))
         owners = {}
         for ref in obj.metadata.owner_references:
-            owners[ref.uid] = await self._owner(ref, obj.namespace)
-        owns = Owner.WAITING in owners.values() and any(
-            one.cache.by_index("owners", obj.uid) for one in self._informers
+            owners[ref.uid] = await self._owner_state(ref, obj.namespace)
+        has_dependents = Owner.WAITING in owners.values() and any(
+            other.cache.by_index("owners", obj.uid) for other in self._informers
         )
-        return View(key, obj, owners, (), owns)
+        return View(key, obj, owners, (), has_dependents)
 
-    async def _owner(self, ref: OwnerReference, namespace: str) -> Owner:
-        kind = self._kind(ref)
-        if kind is not None and kind.namespaced and not namespace:
+    async def _owner_state(self, ref: OwnerReference, namespace: str) -> Owner:
+        informer = self._informer_for(ref)
+        if informer is not None and informer.namespaced and not namespace:
             return Owner.INVALID
         if ref.uid in self._absent:
             return Owner.ABSENT
-        if kind is None:
+        if informer is None:
             return Owner.PRESENT
-        cached = self._cached(ref, namespace)
+        cached = self._cached_owner(ref, namespace)
         if cached is None:
             try:
-                live = await self._client.get(kind.cache.kind, ref.name, namespace if kind.namespaced else "")
+                live = await self._client.get(informer.cache.kind, ref.name, namespace if informer.namespaced else "")
             except ApiError as error:
                 if error.reason != "NotFound":
                     raise

@@ -1,10 +1,11 @@
 """Deletes the contents of a terminating namespace, then removes its finalizer.
 
-A terminating namespace takes no new objects (admission sees to that). Pods are deleted first, with their own grace, and
-the rest when they are gone: while a pod still runs, nothing that protects it, such as a NetworkPolicy, may be missing
-(KEP-5080). What has finalizers is waited for. When the caches show nothing any more, every kind is listed live once,
-because an object may have been created at the last moment; only then the finalizer `kubernetes` is removed and the API
-removes the namespace. Conditions say what is waited for, in Kubernetes' words.
+Admission rejects new objects in a terminating namespace. Pods are deleted first, each with its own grace period. Other
+objects follow when the pods are gone, so that no pod outlives a NetworkPolicy that protects it (KEP-5080). The controller
+waits for objects with finalizers, and reports them in the same conditions as Kubernetes.
+
+When the caches show no more objects, every kind is listed from the API, in case an object was created at the last moment.
+Only then is the finalizer `kubernetes` removed, which makes the API remove the namespace.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from steersman.types.meta import Condition
 
 NAME = "namespace-controller"
 FINALIZER = "kubernetes"
-POD = "v1/Pod"  # how an intent names them
-ROUND_MAX = 400  # deletions asked for at once: one batch
-POLL_S = 5.0  # look again at what no watch reports; everything else comes by watch
+POD = "v1/Pod"  # the kind, as intents name it
+ROUND_MAX = 400  # deletions per round, which form one batch
+POLL_S = 5.0  # catches changes that no watch reports
 
 CONTENT_DELETED = "All content successfully deleted, may be waiting on finalization"
 CONTENT_GONE = "All content successfully removed"
@@ -36,7 +37,7 @@ FINALIZERS_GONE = "All content-preserving finalizers finished"
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """One object in the namespace; `kind` as an intent names it, `resource` as users do ("pods")."""
+    """An object in the namespace, with its kind ("v1/Pod") and its resource ("pods")."""
 
     kind: str
     resource: str
@@ -48,9 +49,8 @@ class View:
     """A terminating namespace and the objects that remain in it.
 
     Attributes:
-    namespace: the one that is looked at.
-    content: what is in it, from the caches or, when these show nothing, from live lists.
-    problem: why the content could not be listed, "" when it could.
+        content: the remaining objects. Kinds that are not fully cached are listed from the API.
+        problem: the error if listing failed, otherwise "".
     """
 
     namespace: Namespace
@@ -60,7 +60,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Delete what is left, or finalize."""
+    """Delete the remaining objects, or finalize the namespace if it is empty."""
     plan = Plan()
     namespace = view.namespace
     if not namespace.deleting:
@@ -75,31 +75,37 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         )
     if len(pending) > ROUND_MAX:
         plan.again(0.0)
-    found = _conditions(view, now)
+    updated = _conditions(view, now)
     if view.content or view.problem:
         plan.again(POLL_S)
     elif FINALIZER in namespace.spec.finalizers:
-        rest = [name for name in namespace.spec.finalizers if name != FINALIZER]
+        finalizers = [name for name in namespace.spec.finalizers if name != FINALIZER]
         plan.add(
-            Patch(Namespace, namespace.name, {"spec": {"finalizers": rest}}, subresource="finalize", uid=namespace.uid),
+            Patch(
+                Namespace,
+                namespace.name,
+                {"spec": {"finalizers": finalizers}},
+                subresource="finalize",
+                uid=namespace.uid,
+            ),
             f"remove the finalizer {FINALIZER} of namespace {namespace.name}: it is empty",
         )
         return plan.result()
-    if found != namespace.status.conditions:
-        status = {"phase": "Terminating", "conditions": conditions.documents(found)}
+    if updated != namespace.status.conditions:
+        status = {"phase": "Terminating", "conditions": conditions.documents(updated)}
         plan.add(UpdateStatus(Namespace, namespace.name, status, uid=namespace.uid))
     return plan.result()
 
 
 def _conditions(view: View, now: dt.datetime) -> tuple[Condition, ...]:
-    found = view.namespace.status.conditions
+    updated = view.namespace.status.conditions
 
-    def set_to(kind: str, wrong: bool, reason: str, message: str, fine: tuple[str, str]) -> None:
-        nonlocal found
-        verdict = ("True", reason, message) if wrong else ("False", *fine)
-        found = conditions.put(found, conditions.build(found, kind, *verdict, now))
+    def set_condition(kind: str, is_true: bool, reason: str, message: str, if_false: tuple[str, str]) -> None:
+        nonlocal updated
+        verdict = ("True", reason, message) if is_true else ("False", *if_false)
+        updated = conditions.put(updated, conditions.build(updated, kind, *verdict, now))
 
-    set_to(
+    set_condition(
         "NamespaceDeletionDiscoveryFailure",
         bool(view.problem),
         "DiscoveryFailed",
@@ -107,7 +113,7 @@ def _conditions(view: View, now: dt.datetime) -> tuple[Condition, ...]:
         ("ResourcesDiscovered", "All resources successfully discovered"),
     )
     refused = view.failure is not None and view.failure.verb == "delete"
-    set_to(
+    set_condition(
         "NamespaceDeletionContentFailure",
         refused,
         "ContentDeletionFailed",
@@ -116,7 +122,7 @@ def _conditions(view: View, now: dt.datetime) -> tuple[Condition, ...]:
     )
     kinds = Counter(item.resource for item in view.content)
     remaining = ", ".join(f"{resource} has {count} resource instances" for resource, count in sorted(kinds.items()))
-    set_to(
+    set_condition(
         "NamespaceContentRemaining",
         bool(kinds),
         "SomeResourcesRemain",
@@ -124,19 +130,19 @@ def _conditions(view: View, now: dt.datetime) -> tuple[Condition, ...]:
         ("ContentRemoved", CONTENT_GONE),
     )
     finalizers = Counter(name for item in view.content for name in item.obj.metadata.finalizers)
-    holding = ", ".join(f"{name} in {count} resource instances" for name, count in sorted(finalizers.items()))
-    set_to(
+    finalizer_counts = ", ".join(f"{name} in {count} resource instances" for name, count in sorted(finalizers.items()))
+    set_condition(
         "NamespaceFinalizersRemaining",
         bool(finalizers),
         "SomeFinalizersRemain",
-        f"Some content in the namespace has finalizers remaining: {holding}",
+        f"Some content in the namespace has finalizers remaining: {finalizer_counts}",
         ("ContentHasNoFinalizers", FINALIZERS_GONE),
     )
-    return found
+    return updated
 
 
 class NamespaceController(Controller[str, View]):
-    """Looks at a namespace that is being deleted, when it or anything in it changes."""
+    """Reconciles a terminating namespace when it changes, or when an object in it is removed."""
 
     name = NAME
     reconcile = staticmethod(reconcile)
@@ -155,33 +161,32 @@ class NamespaceController(Controller[str, View]):
         self._informers.subscribe(partial(self._watch, enqueue))
 
     def _watch(self, enqueue: Enqueue, informer: Informer) -> None:
-        """Look at a terminating namespace when something in it is gone."""
 
-        def gone(old: Any, new: Any) -> None:
+        def on_deleted(old: Any, new: Any) -> None:
             if new is None and old is not None and old.namespace:
                 namespace = self._namespaces.get("", old.namespace)
                 if namespace is not None and namespace.deleting:
                     enqueue(old.namespace, informer.cache.change_revision)
 
-        informer.cache.subscribe(gone)
+        informer.cache.subscribe(on_deleted)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:
         namespace = self._namespaces.get("", key)
         if namespace is None or not namespace.deleting:
             return None
-        kinds = [one for one in self._informers if one.namespaced]
-        found = [
-            Content(one.kind, one.resource, obj)
-            for one in kinds
-            if one.cache.skip is None
-            for obj in one.cache.list(key)
+        informers = [informer for informer in self._informers if informer.namespaced]
+        content = [
+            Content(informer.kind, informer.resource, obj)
+            for informer in informers
+            if informer.cache.skip is None
+            for obj in informer.cache.list(key)
         ]
-        # The last look lists all kinds live.
-        to_list = [one for one in kinds if one.cache.skip is not None] if found else kinds
+        # If the caches show nothing, confirm that by listing every kind from the API.
+        to_list = [informer for informer in informers if informer.cache.skip is not None] if content else informers
         try:
-            for one in to_list:
-                listed = await self._client.list(one.cache.kind, key, limit=ROUND_MAX)
-                found.extend(Content(one.kind, one.resource, obj) for obj in listed.items)
+            for informer in to_list:
+                listed = await self._client.list(informer.cache.kind, key, limit=ROUND_MAX)
+                content.extend(Content(informer.kind, informer.resource, obj) for obj in listed.items)
         except ApiError as error:
             return View(namespace, (), f"Cannot list the objects in the namespace: {error}", failure)
-        return View(namespace, tuple(found), "", failure)
+        return View(namespace, tuple(content), "", failure)

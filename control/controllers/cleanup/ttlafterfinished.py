@@ -15,28 +15,28 @@ NAME = "ttl-after-finished-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The Job to decide about."""
+    """The Job that may have expired."""
 
     job: Job
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Delete the Job, pods first, when its time is over."""
+    """Delete the Job, pods first, when its TTL has expired."""
     job = view.job
     ttl = job.spec.ttl_seconds_after_finished
     times = [c.last_transition_time for c in job.status.conditions if c.type in ("Complete", "Failed")]
     if ttl is None or job.deleting or not job.status.finished or not times:
         return NOTHING
-    left = (parse_time(times[0]) - now).total_seconds() + ttl
-    if left > 0:
-        return Result(requeue_after=left)
+    remaining_s = (parse_time(times[0]) - now).total_seconds() + ttl
+    if remaining_s > 0:
+        return Result(requeue_after=remaining_s)
     reason = f"Job {job.name} finished at {times[0]}, more than {ttl} s ago"
     delete = Delete(Job, job.name, job.namespace, job.uid, job.metadata.revision, propagation="Foreground")
     return Result((delete,), None, (reason,))
 
 
 class TTLAfterFinishedController(Controller[NamespacedName, View]):
-    """Looks at a Job when it changes and when its time is over."""
+    """Reconciles a finished Job when it changes, and when its TTL expires."""
 
     name = NAME
     reconcile = staticmethod(reconcile)

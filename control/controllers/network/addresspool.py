@@ -1,4 +1,4 @@
-"""The addresses that Services of type LoadBalancer may get: ranges that the administrator names."""
+"""The pool of addresses that the administrator provides for LoadBalancer Services."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ import ipaddress
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-MAX_ADDRESSES = 1 << 16  # a pool is searched from its start: a larger one is surely a typo
+MAX_ADDRESSES = 1 << 16  # the search is linear, and a larger pool is probably a typo
 
 
 @dataclass(frozen=True, slots=True)
 class AddressPool:
-    """`text` is as the administrator wrote it; `ranges` are first and last address, as numbers."""
+    """IPv4 ranges. `text` is the original setting, and each range is its first and last address as integers."""
 
     text: str = ""
     ranges: tuple[tuple[int, int], ...] = ()
@@ -36,7 +36,7 @@ class AddressPool:
 
 
 def parse_pool(text: str) -> AddressPool:
-    """`192.0.2.10-192.0.2.20,198.51.100.0/28,203.0.113.7`. Raises ValueError that says what is wrong."""
+    """Parse a list such as `192.0.2.10-192.0.2.20,198.51.100.0/28,203.0.113.7`. Raise ValueError if it is invalid."""
     ranges: list[tuple[int, int]] = []
     for part in filter(None, (piece.strip() for piece in text.split(","))):
         first, last = _range(part)

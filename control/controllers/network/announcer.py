@@ -1,13 +1,13 @@
 """Chooses the node that announces each load balancer address, and fails over when that node stops sending heartbeats.
 
-A node answers for an address on the network until another one is chosen. The choice is stored in an annotation of the
-Services that have the address, which is how the nodes learn of it. It depends on the address and the nodes' names, so
-that addresses spread over the nodes, and it holds for as long as the node can serve. A node that falls silent is given
-up long before it counts as lost: the one that takes over asks the network first whether another host still answers
-(`net/services/announcements.py`).
+Nodes read the choice from an annotation on the Services that use the address. A hash of the address and the node's name
+spreads the addresses over the nodes. The chosen node keeps an address for as long as it can serve it.
 
-With externalTrafficPolicy Local only a node with ready endpoints will do. While no node is heard from at all, which is more
-likely our network than all of theirs, everything stays as it is.
+Failover happens long before a silent node counts as lost. To avoid a conflict, the new node first checks whether another
+host still answers for the address (`net/services/announcements.py`).
+
+With externalTrafficPolicy Local, a node with ready endpoints is chosen. If no node sends heartbeats, nothing changes,
+because the leader's own network is then the likely fault.
 """
 
 from __future__ import annotations
@@ -40,12 +40,10 @@ class View:
     """One load balancer address, its Services, and the nodes that could announce it.
 
     Attributes:
-    address: of the load balancer.
-    services: those that have it.
-    nodes: seconds since each node that could announce it was heard from.
-    serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
-    deaf: no node at all is heard from.
-    silent_s: after how many seconds a node counts as gone; longer where heartbeats are rarer.
+        nodes: the seconds since the last heartbeat of each eligible node.
+        serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
+        deaf: the leader receives no heartbeats from any node.
+        silent_s: the seconds without a heartbeat that trigger a failover. It grows with the heartbeat period.
     """
 
     address: str
@@ -56,14 +54,14 @@ class View:
     silent_s: float = SILENT_S
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Name the node, and look again when it could have fallen silent."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Record the announcing node, and requeue for the time when its heartbeat would be overdue."""
     plan = Plan()
     if view.deaf:
         plan.again(SILENT_S)
         return plan.result()
-    present = next((by for one in view.services if (by := one.metadata.annotations.get(ANNOUNCED_BY))), "")
-    chosen = choose(view, present)
+    current = next((node for service in view.services if (node := service.metadata.annotations.get(ANNOUNCED_BY))), "")
+    chosen = choose(view, current)
     if not chosen:
         plan.again(SILENT_S)
         return plan.result()
@@ -77,20 +75,20 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
         patch = {"metadata": {"annotations": {ANNOUNCED_BY: chosen}}}
         plan.add(
             Patch(Service, service.name, patch, service.namespace, uid=service.uid, done=event),
-            f"{chosen} announces {view.address} for {service.key} (previously: {present or 'no node'})",
+            f"{chosen} announces {view.address} for {service.key} (previously: {current or 'no node'})",
         )
     return plan.result()
 
 
-def choose(view: View, present: str) -> str:
-    """The node that announces an address; "" when none can, in which case nothing changes."""
+def choose(view: View, current: str) -> str:
+    """Return the node that should announce the address, or "" if no node can."""
     alive = {name for name, silence in view.nodes.items() if silence < view.silent_s}
-    able = alive.intersection(*view.serving)
-    if present in able:
-        return present
-    if not able and present in alive:
-        return present  # no node has endpoints: a move would change nothing
-    return max(able or alive, key=lambda name: _weight(view.address, name), default="")
+    candidates = alive.intersection(*view.serving)
+    if current in candidates:
+        return current
+    if not candidates and current in alive:
+        return current  # no node has endpoints: a move would change nothing
+    return max(candidates or alive, key=lambda name: _weight(view.address, name), default="")
 
 
 def _weight(address: str, node: str) -> bytes:
@@ -102,9 +100,9 @@ class Options:
     """The heartbeats and the address pool that the announcer needs.
 
     Attributes:
-    heartbeats: when each node was last heard from.
-    pool: addresses outside of it are announced by others.
-    lease: returns the nodes' lease duration, which bounds the time between their heartbeats.
+        heartbeats: the time of each node's last heartbeat.
+        pool: the addresses to announce. Other addresses are left to other load balancers.
+        lease: returns the nodes' lease duration, which bounds the time between their heartbeats.
     """
 
     heartbeats: Heartbeats
@@ -113,7 +111,7 @@ class Options:
 
 
 class Announcer(Controller[str, View]):
-    """Looks at an address when its Services, their endpoints or the nodes change, and when its node could have fallen silent."""
+    """Reconciles an address when its Services, their endpoints or the nodes change, or a heartbeat is overdue."""
 
     name = NAME
     options = Options
@@ -125,21 +123,21 @@ class Announcer(Controller[str, View]):
         self._nodes = context.cache(Node)
         self._heartbeats, self._pool, self._clock = options.heartbeats, options.pool, context.clock
         self._lease = options.lease
-        self._began = self._clock.monotonic()
+        self._started_at = self._clock.monotonic()
 
     def _announced(self, service: Service) -> tuple[str, ...]:
-        """The index "announced": Services by the addresses that nodes announce for them."""
+        """Index a Service by the addresses that nodes announce for it."""
         if service.spec.type != "LoadBalancer":
             return ()
         if service.key == API_SERVICE:
             return addresses(service)
-        return tuple(
-            one for one in addresses(service) if one in self._pool and not ipaddress.ip_address(one).is_loopback
-        )
+        return tuple(ip for ip in addresses(service) if ip in self._pool and not ipaddress.ip_address(ip).is_loopback)
 
     def watch(self, enqueue: Enqueue) -> None:
         def service_changed(old: Service | None, new: Service | None) -> None:
-            for address in {address for one in (old, new) if one is not None for address in self._announced(one)}:
+            for address in {
+                address for service in (old, new) if service is not None for address in self._announced(service)
+            }:
                 enqueue(address, self._services.change_revision)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
@@ -150,7 +148,7 @@ class Announcer(Controller[str, View]):
                         enqueue(address, self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
-            if old is not None and new is not None and _fit(old) == _fit(new):
+            if old is not None and new is not None and _is_eligible(old) == _is_eligible(new):
                 return
             for address in {address for service in self._services.list() for address in self._announced(service)}:
                 enqueue(address, self._nodes.change_revision)
@@ -164,15 +162,17 @@ class Announcer(Controller[str, View]):
         if not services:
             return None
         now, nodes = self._clock.monotonic(), self._nodes.list()
-        listening_since = self._began + len(nodes) * REUNION_S
+        listening_since = self._started_at + len(nodes) * REUNION_S
         silences = {}
         for node in nodes:
-            if _fit(node):
+            if _is_eligible(node):
                 last_heartbeat = self._heartbeats.last(node.name) or 0.0
                 silences[node.name] = max(
-                    now - (last_heartbeat if last_heartbeat >= self._began else listening_since), 0.0
+                    now - (last_heartbeat if last_heartbeat >= self._started_at else listening_since), 0.0
                 )
-        serving = tuple(self._serving(one) for one in services if one.spec.external_traffic_policy == "Local")
+        serving = tuple(
+            self._serving(service) for service in services if service.spec.external_traffic_policy == "Local"
+        )
         if any(service.key == API_SERVICE for service in services):
             serving += (self._control_hosts(nodes),)
         silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
@@ -181,18 +181,23 @@ class Announcer(Controller[str, View]):
     def _control_hosts(self, nodes: Iterable[Node]) -> frozenset[str]:
         """The API's address belongs to the members' network, so their hosts announce it if any of them runs an agent."""
         slices = self._slices.by_index("service", API_SERVICE)
-        members = {address for piece in slices for endpoint in piece.endpoints for address in endpoint.addresses}
+        members = {
+            address
+            for endpoint_slice in slices
+            for endpoint in endpoint_slice.endpoints
+            for address in endpoint.addresses
+        }
         return frozenset(node.name for node in nodes if node.internal_ip in members)
 
     def _serving(self, service: Service) -> frozenset[str]:
         return frozenset(
             endpoint.node_name
-            for piece in self._slices.by_index("service", service.key)
-            for endpoint in piece.endpoints
+            for endpoint_slice in self._slices.by_index("service", service.key)
+            for endpoint in endpoint_slice.endpoints
             if endpoint.node_name and endpoint.conditions.ready is not False
         )
 
 
-def _fit(node: Node) -> bool:
+def _is_eligible(node: Node) -> bool:
     """Whether a node may announce addresses at all."""
     return node.ready and not node.deleting and bool(node.internal_ip) and EXCLUDED not in node.metadata.labels

@@ -1,7 +1,7 @@
-"""Endpoints: the content of EndpointSlices, repeated in the older form that clients such as Prometheus still read.
+"""Maintains Endpoints objects, the older form of EndpointSlices that clients such as Prometheus still read.
 
-One object for each Service with a selector (and for the API's own), made from the slices, so the same rules apply.
-Deprecated in Kubernetes since 1.33; its limit of 1,000 addresses applies here too.
+Each Service with a selector has one, and so does the API's Service. They are built from the slices, so the same rules
+apply. Kubernetes has deprecated Endpoints since 1.33. Its limit of 1,000 addresses applies here too.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ NAME: Final = "endpoint-controller"
 MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
 TRUNCATED: Final = "endpoints.kubernetes.io/over-capacity"
 ADDRESSES_MAX: Final = 1000
-LOOPBACK: Final = "127."  # of a member that is tried alone: slices may contain it, Endpoints may not
-API: Final = ("default", "kubernetes")  # the one Service without a selector that has them
+LOOPBACK: Final = "127."  # a standalone test member may have such an address, which is invalid in Endpoints
+API: Final = ("default", "kubernetes")  # gets Endpoints although it has no selector
 
 Document = dict[str, Any]
 
@@ -39,100 +39,101 @@ class View:
     """A Service with its EndpointSlices and its Endpoints object.
 
     Attributes:
-    service: None: it is gone, or its endpoints are managed by others.
-    slices: of the Service.
-    present: the existing Endpoints object.
+        service: None if the Service was deleted.
+        existing: the Endpoints object, if there is one.
     """
 
     service: Service | None
     slices: tuple[EndpointSlice, ...]
-    present: Endpoints | None
+    existing: Endpoints | None
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Make the Endpoints object match the slices."""
-    service, present = view.service, view.present
+    service, existing = view.service, view.existing
     if service is None:
-        if present is None or present.deleting or MANAGED_BY not in present.metadata.labels:
+        if existing is None or existing.deleting or MANAGED_BY not in existing.metadata.labels:
             return NOTHING
-        delete = Delete(Endpoints, present.name, present.namespace, uid=present.uid)
-        return Result((delete,), None, (f"service {present.key} no longer exists",))
-    subsets, more = _subsets(view.slices)
+        delete = Delete(Endpoints, existing.name, existing.namespace, uid=existing.uid)
+        return Result((delete,), None, (f"service {existing.key} no longer exists",))
+    subsets, truncated = _subsets(view.slices)
     labels = {**service.metadata.labels, MANAGED_BY: NAME}
-    if present is None:
+    if existing is None:
         metadata: Document = {"name": service.name, "namespace": service.namespace, "labels": labels}
-        if more:
+        if truncated:
             metadata["annotations"] = {TRUNCATED: "truncated"}
         document = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}
         return Result((Create(document, service.namespace),), None, (f"service {service.key} has no Endpoints yet",))
-    if list(present.subsets) == subsets and labels.items() <= present.metadata.labels.items():
+    if list(existing.subsets) == subsets and labels.items() <= existing.metadata.labels.items():
         return NOTHING
     patch = {
-        "metadata": {"labels": labels, "annotations": {TRUNCATED: "truncated" if more else None}},
+        "metadata": {"labels": labels, "annotations": {TRUNCATED: "truncated" if truncated else None}},
         "subsets": subsets,
     }
-    change = Patch(Endpoints, present.name, patch, present.namespace, uid=present.uid)
+    change = Patch(Endpoints, existing.name, patch, existing.namespace, uid=existing.uid)
     return Result((change,), None, (f"the endpoints of service {service.key} changed",))
 
 
 def _subsets(slices: tuple[EndpointSlice, ...]) -> tuple[list[Document], bool]:
-    """The addresses, grouped by their ports, and whether there are more than fit."""
+    """Group the addresses by their ports. Also return whether the address limit was exceeded."""
     groups: dict[tuple[tuple[str, int, str, str], ...], tuple[list[Document], list[Document]]] = {}
-    left, more = ADDRESSES_MAX, False
-    for one in sorted(slices, key=lambda one: one.name):
-        if one.address_type != "IPv4":
+    capacity, truncated = ADDRESSES_MAX, False
+    for endpoint_slice in sorted(slices, key=lambda endpoint_slice: endpoint_slice.name):
+        if endpoint_slice.address_type != "IPv4":
             continue
-        ports = tuple(sorted((p.name or "", p.port or 0, p.protocol, p.app_protocol or "") for p in one.ports))
-        ready, waiting = groups.setdefault(ports, ([], []))
-        for endpoint in one.endpoints:
+        ports = tuple(
+            sorted((p.name or "", p.port or 0, p.protocol, p.app_protocol or "") for p in endpoint_slice.ports)
+        )
+        ready, not_ready = groups.setdefault(ports, ([], []))
+        for endpoint in endpoint_slice.endpoints:
             if endpoint.conditions.terminating and not endpoint.conditions.serving:
                 continue
             if endpoint.addresses[0].startswith(LOOPBACK):
                 continue
-            if not left:
-                more = True
+            if not capacity:
+                truncated = True
                 break
-            left -= 1
-            (waiting if endpoint.conditions.ready is False else ready).append(_address(endpoint))
-    found = []
+            capacity -= 1
+            (not_ready if endpoint.conditions.ready is False else ready).append(_address(endpoint))
+    subsets = []
     for ports in sorted(groups):
-        ready, waiting = groups[ports]
+        ready, not_ready = groups[ports]
         subset: Document = {}
         if ready:
-            subset["addresses"] = sorted(ready, key=_order)
-        if waiting:
-            subset["notReadyAddresses"] = sorted(waiting, key=_order)
+            subset["addresses"] = sorted(ready, key=_ip_sort_key)
+        if not_ready:
+            subset["notReadyAddresses"] = sorted(not_ready, key=_ip_sort_key)
         if subset:
             if ports:
                 subset["ports"] = [_port(*port) for port in ports]
-            found.append(subset)
-    return found, more
+            subsets.append(subset)
+    return subsets, truncated
 
 
 def _address(endpoint: Any) -> Document:
-    made: Document = {"ip": endpoint.addresses[0]}
+    document: Document = {"ip": endpoint.addresses[0]}
     if endpoint.hostname:
-        made["hostname"] = endpoint.hostname
+        document["hostname"] = endpoint.hostname
     if endpoint.node_name:
-        made["nodeName"] = endpoint.node_name
+        document["nodeName"] = endpoint.node_name
     if endpoint.target_ref is not None:
         target = msgspec.to_builtins(endpoint.target_ref)
-        made["targetRef"] = {key: target[key] for key in ("kind", "namespace", "name", "uid") if target.get(key)}
-    return made
+        document["targetRef"] = {key: target[key] for key in ("kind", "namespace", "name", "uid") if target.get(key)}
+    return document
 
 
-def _order(address: Document) -> tuple[int, ...]:
+def _ip_sort_key(address: Document) -> tuple[int, ...]:
     return tuple(int(part) for part in address["ip"].split("."))
 
 
 def _port(name: str, port: int, protocol: str, app_protocol: str) -> Document:
-    made: Document = {"name": name} if name else {}
-    made |= {"port": port, "protocol": protocol}
-    return made | ({"appProtocol": app_protocol} if app_protocol else {})
+    document: Document = {"name": name} if name else {}
+    document |= {"port": port, "protocol": protocol}
+    return document | ({"appProtocol": app_protocol} if app_protocol else {})
 
 
 class EndpointsController(Controller[NamespacedName, View]):
-    """Looks at a Service's Endpoints when the Service, one of its slices or they themselves change."""
+    """Reconciles an Endpoints object when it, its Service or one of the Service's slices changes."""
 
     name = NAME
     subject = "Service"
@@ -145,17 +146,17 @@ class EndpointsController(Controller[NamespacedName, View]):
 
     def watch(self, enqueue: Enqueue) -> None:
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-            for one in (old, new):
-                if one is not None and (name := one.metadata.labels.get(SERVICE_LABEL)):
-                    enqueue((one.namespace, name), one.metadata.revision)
+            for endpoint_slice in (old, new):
+                if endpoint_slice is not None and (name := endpoint_slice.metadata.labels.get(SERVICE_LABEL)):
+                    enqueue((endpoint_slice.namespace, name), endpoint_slice.metadata.revision)
 
         enqueue_changed(self._services, enqueue)
         enqueue_changed(self._endpoints, enqueue)
         self._slices.subscribe(slice_changed)
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
-        service, present = self._services.get(*key), self._endpoints.get(*key)
+        service, existing = self._services.get(*key), self._endpoints.get(*key)
         if service is not None and not service.spec.selector and key != API:
-            return None  # they are left to the Service's author
+            return None  # the user manages these Endpoints
         slices = self._slices.by_index("service", f"{key[0]}/{key[1]}") if service is not None else ()
-        return View(service, tuple(slices), present)
+        return View(service, tuple(slices), existing)

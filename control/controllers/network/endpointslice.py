@@ -1,15 +1,19 @@
-"""EndpointSlices: the addresses behind each Service with a selector, in slices of at most 100 endpoints.
+"""Maintains the EndpointSlices of each Service with a selector. A slice has at most 100 endpoints.
 
-Which pods: those that the selector matches, that have an address and did not finish. An endpoint is `serving` when its
-pod is ready, `terminating` when it is being deleted, `ready` when serving and not terminating (always, with
-publishNotReadyAddresses). A pod that was ready when its node fell silent is no longer ready, but stays `serving`: where
-none is ready, clients had better try it than be refused. A named target port is looked up in each pod, so pods may
-differ in it; pods with the same port numbers share slices. Source of the rules: KEP-752, KEP-1672.
+Every matching pod that has an IP address and has not finished is an endpoint. Its conditions are:
 
-Changes are as few as possible: an endpoint stays in the slice where it is, new ones go where there is room (first into
-slices that change anyway), a slice is written only when its content differs, and only empty ones are deleted. One
-slice without ports stays for a Service without endpoints, so that its consumers know that there are none. A slice whose
-ports no pod has any more is reused for other ports that need a slice.
+- `serving`: the pod is ready, or it was ready when its node stopped sending heartbeats. If no endpoint is ready, trying
+  such a pod is better than refusing the client.
+- `terminating`: the pod is being deleted.
+- `ready`: the pod is ready and not terminating. Always true with publishNotReadyAddresses.
+
+A named target port is resolved for each pod, and pods with the same port numbers share slices.
+
+The controller minimizes writes. An endpoint stays in its slice, and new endpoints first fill slices that change anyway.
+A slice whose ports no pod has any more is reused for other ports, and only empty slices are deleted. A Service without
+endpoints keeps one slice without ports, which tells consumers that there are none.
+
+Source of the rules: KEP-752, KEP-1672.
 """
 
 from __future__ import annotations
@@ -46,7 +50,7 @@ SERVICE_LABEL = "kubernetes.io/service-name"
 MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 MANAGED_BY = "endpointslice-controller.k8s.io"
 HEADLESS_LABEL = "service.kubernetes.io/headless"
-# Labels of nodes without pods.
+# Nodes with these labels do not count towards a zone's CPUs.
 CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 GENERATED_BASE_MAX = 57  # a slice's name ends in "-" and five more characters
 
@@ -58,11 +62,10 @@ class View:
     """A Service with its pods and its EndpointSlices.
 
     Attributes:
-    service: whose endpoints.
-    pods: of its namespace, those that its selector matches.
-    slices: those that this controller wrote for it.
-    zones: zone by node name.
-    cpus: of the nodes that pods may run on, by zone; only for Services that ask for hints by it.
+        pods: the pods that the Service's selector matches.
+        slices: the Service's slices that this controller manages.
+        zones: the zone of each node, by node name.
+        cpus: the allocatable CPUs of each zone. Set only for Services that use topology aware routing.
     """
 
     service: Service
@@ -72,33 +75,36 @@ class View:
     cpus: Mapping[str, float] = field(default_factory=dict)
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Make the slices match the pods."""
     plan = Plan()
     service = view.service
     if service.deleting:
-        return plan.result()  # the garbage collector takes the slices
+        return plan.result()  # the garbage collector deletes the slices
     if not service.spec.selector or service.spec.type == "ExternalName":
-        for one in view.slices:
-            plan.add(_delete(one), f"delete slice {one.name}: the Service selects no pods")
+        for endpoint_slice in view.slices:
+            plan.add(_delete(endpoint_slice), f"delete slice {endpoint_slice.name}: the Service selects no pods")
         return plan.result()
     labels = _labels(service)
-    wanted = _wanted(view)
-    present: dict[Group, list[EndpointSlice]] = {group: [] for group in wanted}
+    desired = _desired_endpoints(view)
+    existing: dict[Group, list[EndpointSlice]] = {group: [] for group in desired}
     spare: list[EndpointSlice] = []
-    for one in sorted(view.slices, key=lambda s: s.name):
-        if not one.deleting:
-            present.get((one.address_type, one.ports), spare).append(one)
-    for group, endpoints in wanted.items():
-        slices = present[group] or [one for one in spare if one.address_type == group[0]][:1]
-        spare = [one for one in spare if one not in slices]
-        _place(service, group, endpoints, slices, labels, plan)
-    for one in spare:
-        plan.add(_delete(one), f"delete slice {one.name}: no endpoint has its ports")
+    for endpoint_slice in sorted(view.slices, key=lambda s: s.name):
+        if not endpoint_slice.deleting:
+            existing.get((endpoint_slice.address_type, endpoint_slice.ports), spare).append(endpoint_slice)
+    for group, endpoints in desired.items():
+        slices = (
+            existing[group]
+            or [endpoint_slice for endpoint_slice in spare if endpoint_slice.address_type == group[0]][:1]
+        )
+        spare = [endpoint_slice for endpoint_slice in spare if endpoint_slice not in slices]
+        _distribute(service, group, endpoints, slices, labels, plan)
+    for endpoint_slice in spare:
+        plan.add(_delete(endpoint_slice), f"delete slice {endpoint_slice.name}: no endpoint has its ports")
     return plan.result()
 
 
-def _wanted(view: View) -> dict[Group, dict[str, Endpoint]]:
+def _desired_endpoints(view: View) -> dict[Group, dict[str, Endpoint]]:
     """Endpoints by the pod's uid, grouped by address type and ports."""
     service = view.service
     families = service.spec.ip_families or ("IPv4",)
@@ -113,25 +119,32 @@ def _wanted(view: View) -> dict[Group, dict[str, Endpoint]]:
                 endpoint = _endpoint(view, pod, address)
                 groups.setdefault((family, ports), {})[pod.uid] = endpoint
     if topologyhints.wants_hints(service.metadata.annotations):
-        groups = _hinted(groups, view.cpus)
+        groups = _with_zone_hints(groups, view.cpus)
     for family in families:
         if not any(group[0] == family for group in groups):
             groups[family, ()] = {}
     return groups
 
 
-def _hinted(groups: Mapping[Group, dict[str, Endpoint]], cpus: Mapping[str, float]) -> dict[Group, dict[str, Endpoint]]:
-    """The endpoints with the zones whose clients they are for, family by family."""
-    made: dict[Group, dict[str, Endpoint]] = {}
+def _with_zone_hints(
+    groups: Mapping[Group, dict[str, Endpoint]], cpus: Mapping[str, float]
+) -> dict[Group, dict[str, Endpoint]]:
+    """Add zone hints to the endpoints, separately for each address family."""
+    hinted: dict[Group, dict[str, Endpoint]] = {}
     for family in {group[0] for group in groups}:
-        mine = {group: endpoints for group, endpoints in groups.items() if group[0] == family}
+        family_groups = {group: endpoints for group, endpoints in groups.items() if group[0] == family}
         ready = {
-            uid: one.zone or "" for endpoints in mine.values() for uid, one in endpoints.items() if one.conditions.ready
+            uid: endpoint.zone or ""
+            for endpoints in family_groups.values()
+            for uid, endpoint in endpoints.items()
+            if endpoint.conditions.ready
         }
         zones = topologyhints.zones_for(ready, cpus)
-        for group, endpoints in mine.items():
-            made[group] = {uid: replace(one, hints=_for_zone(zones.get(uid))) for uid, one in endpoints.items()}
-    return made
+        for group, endpoints in family_groups.items():
+            hinted[group] = {
+                uid: replace(endpoint, hints=_for_zone(zones.get(uid))) for uid, endpoint in endpoints.items()
+            }
+    return hinted
 
 
 def _for_zone(zone: str | None) -> EndpointHints | None:
@@ -139,26 +152,26 @@ def _for_zone(zone: str | None) -> EndpointHints | None:
 
 
 def _address(pod: Pod, family: str) -> str:
-    addresses = [one.ip for one in pod.status.pod_ips] or ([pod.status.pod_ip] if pod.status.pod_ip else [])
+    addresses = [entry.ip for entry in pod.status.pod_ips] or ([pod.status.pod_ip] if pod.status.pod_ip else [])
     return next((ip for ip in addresses if (":" in ip) == (family == "IPv6")), "")
 
 
 def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
-    """The ports as this pod serves them; a named one that it does not have is left out."""
+    """Resolve a Service's ports for a pod. Omit named ports that the pod does not declare."""
     if service.headless and not service.spec.ports:
         return ()
-    found = []
+    ports = []
     for port in service.spec.ports:
         number = target_port(port, pod)
         if number is not None:
-            found.append(
+            ports.append(
                 EndpointPort(name=port.name, port=number, protocol=port.protocol, app_protocol=port.app_protocol)
             )
-    return tuple(found)
+    return tuple(ports)
 
 
 def target_port(port: ServicePort, pod: Pod) -> int | None:
-    """The number that a Service's port means in a pod; None when the pod has no port of that name and protocol."""
+    """Resolve a targetPort to a number. Return None if the pod has no port with that name and protocol."""
     target = port.target_port
     if isinstance(target, int):
         return target or port.port
@@ -173,11 +186,11 @@ def target_port(port: ServicePort, pod: Pod) -> int | None:
 def _endpoint(view: View, pod: Pod, address: str) -> Endpoint:
     serving, terminating = pod.ready or pod.silent, pod.deleting
     ready = view.service.spec.publish_not_ready_addresses or (pod.ready and not terminating)
-    named = pod.spec.hostname if pod.spec.hostname and pod.spec.subdomain == view.service.name else None
+    hostname = pod.spec.hostname if pod.spec.hostname and pod.spec.subdomain == view.service.name else None
     return Endpoint(
         addresses=(address,),
         conditions=EndpointConditions(ready=ready, serving=serving, terminating=terminating),
-        hostname=named,
+        hostname=hostname,
         node_name=pod.spec.node_name or None,
         target_ref=ObjectReference(kind="Pod", namespace=pod.namespace, name=pod.name, uid=pod.uid),
         zone=view.zones.get(pod.spec.node_name),
@@ -194,7 +207,7 @@ def _hints(view: View, pod: Pod) -> EndpointHints | None:
     return EndpointHints(for_zones=for_zones, for_nodes=for_nodes) if for_zones or for_nodes else None
 
 
-def _place(
+def _distribute(
     service: Service,
     group: Group,
     endpoints: dict[str, Endpoint],
@@ -203,22 +216,22 @@ def _place(
     plan: Plan,
 ) -> None:
     """Distribute one group's endpoints over its slices."""
-    homeless = dict(endpoints)
+    unplaced = dict(endpoints)
     contents: dict[str, list[Endpoint]] = {}
     changed: set[str] = set()
-    for one in slices:
-        kept = []
-        for endpoint in one.endpoints:
+    for endpoint_slice in slices:
+        retained = []
+        for endpoint in endpoint_slice.endpoints:
             uid = endpoint.target_ref.uid if endpoint.target_ref is not None else ""
-            now = homeless.pop(uid, None)
-            if now is not None:
-                kept.append(now)
-        contents[one.name] = kept
-        if tuple(kept) != one.endpoints:
-            changed.add(one.name)
-    by_name = {one.name: one for one in slices}
-    # Fill first what is written anyway, then the fullest that takes all of the rest, then new slices.
-    new = [homeless[uid] for uid in sorted(homeless, key=lambda uid: _order(homeless[uid]))]
+            updated = unplaced.pop(uid, None)
+            if updated is not None:
+                retained.append(updated)
+        contents[endpoint_slice.name] = retained
+        if tuple(retained) != endpoint_slice.endpoints:
+            changed.add(endpoint_slice.name)
+    by_name = {endpoint_slice.name: endpoint_slice for endpoint_slice in slices}
+    # Fill the slices that change anyway, then the fullest slice that fits all the rest, then new slices.
+    new = [unplaced[uid] for uid in sorted(unplaced, key=lambda uid: _pod_name(unplaced[uid]))]
     for name in [name for name in contents if name in changed]:
         new = _fill(contents[name], new)
     if new and len(new) < SLICE_MAX:
@@ -227,26 +240,29 @@ def _place(
             name = max(fitting, key=lambda n: (len(contents[n]), n))
             changed.add(name)
             new = _fill(contents[name], new)
-    keep_one = not endpoints
+    needs_placeholder = not endpoints
     for name, content in contents.items():
-        one = by_name[name]
-        if not content and not keep_one:
-            plan.add(_delete(one), f"delete slice {name}: it is empty")
+        endpoint_slice = by_name[name]
+        if not content and not needs_placeholder:
+            plan.add(_delete(endpoint_slice), f"delete slice {name}: it is empty")
             continue
-        if not content and keep_one:
-            keep_one = False
+        if not content and needs_placeholder:
+            needs_placeholder = False
         patch: dict[str, Any] = {}
         if name in changed:
-            patch["endpoints"] = [endpoint.to_dict() | _explicit(endpoint) for endpoint in content]
-        if one.ports != group[1]:
+            patch["endpoints"] = [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in content]
+        if endpoint_slice.ports != group[1]:
             patch["ports"] = _port_documents(group)
-        if one.metadata.labels != labels:
-            gone = {key: None for key in one.metadata.labels if key not in labels}
-            patch["metadata"] = {"labels": {**gone, **labels}}
+        if endpoint_slice.metadata.labels != labels:
+            removed_labels = {key: None for key in endpoint_slice.metadata.labels if key not in labels}
+            patch["metadata"] = {"labels": {**removed_labels, **labels}}
         if patch:
-            plan.add(Patch(EndpointSlice, name, patch, one.namespace, uid=one.uid), f"update slice {name}")
-    while new or keep_one:
-        keep_one = False
+            plan.add(
+                Patch(EndpointSlice, name, patch, endpoint_slice.namespace, uid=endpoint_slice.uid),
+                f"update slice {name}",
+            )
+    while new or needs_placeholder:
+        needs_placeholder = False
         part, new = new[:SLICE_MAX], new[SLICE_MAX:]
         plan.add(
             _create(service, group, part, labels),
@@ -255,20 +271,20 @@ def _place(
 
 
 def _fill(content: list[Endpoint], new: list[Endpoint]) -> list[Endpoint]:
-    room = SLICE_MAX - len(content)
-    content.extend(new[:room])
-    return new[room:]
+    capacity = SLICE_MAX - len(content)
+    content.extend(new[:capacity])
+    return new[capacity:]
 
 
-def _order(endpoint: Endpoint) -> str:
+def _pod_name(endpoint: Endpoint) -> str:
     return endpoint.target_ref.name if endpoint.target_ref is not None else ""
 
 
-def _explicit(endpoint: Endpoint) -> dict[str, Any]:
-    """Conditions with their False values: absent would mean unknown."""
-    known = endpoint.conditions
+def _explicit_fields(endpoint: Endpoint) -> dict[str, Any]:
+    """Return the fields to write even if they are False, because an omitted condition means unknown."""
+    conditions = endpoint.conditions
     return {
-        "conditions": {"ready": known.ready, "serving": known.serving, "terminating": known.terminating},
+        "conditions": {"ready": conditions.ready, "serving": conditions.serving, "terminating": conditions.terminating},
         "addresses": list(endpoint.addresses),
     }
 
@@ -283,7 +299,7 @@ def _labels(service: Service) -> dict[str, str]:
 
 
 def _create(service: Service, group: Group, endpoints: Iterable[Endpoint], labels: dict[str, str]) -> Create:
-    about = reference(service)
+    service_ref = reference(service)
     document = {
         "apiVersion": EndpointSlice.API_VERSION,
         "kind": EndpointSlice.KIND,
@@ -294,10 +310,10 @@ def _create(service: Service, group: Group, endpoints: Iterable[Endpoint], label
             "ownerReferences": [controller_reference(service)],
         },
         "addressType": group[0],
-        "endpoints": [endpoint.to_dict() | _explicit(endpoint) for endpoint in endpoints],
+        "endpoints": [endpoint.to_dict() | _explicit_fields(endpoint) for endpoint in endpoints],
         "ports": _port_documents(group),
     }
-    failed = RecordEvent(about, WARNING, "FailedToCreateEndpointSlices", "Error creating an EndpointSlice: ")
+    failed = RecordEvent(service_ref, WARNING, "FailedToCreateEndpointSlices", "Error creating an EndpointSlice: ")
     return Create(document, service.namespace, failed=failed)
 
 
@@ -309,12 +325,12 @@ def _port_documents(group: Group) -> list[dict[str, Any]]:
     ]
 
 
-def _delete(one: EndpointSlice) -> Delete:
-    return Delete(EndpointSlice, one.name, one.namespace, uid=one.uid)
+def _delete(endpoint_slice: EndpointSlice) -> Delete:
+    return Delete(EndpointSlice, endpoint_slice.name, endpoint_slice.namespace, uid=endpoint_slice.uid)
 
 
 class EndpointSliceController(Controller[NamespacedName, View]):
-    """Looks at a Service when it, a pod that it selects or selected, or one of its slices changes."""
+    """Reconciles a Service when it, one of its slices, or a pod that it selects or selected changes."""
 
     name = NAME
     subject = "Service"
@@ -331,26 +347,28 @@ class EndpointSliceController(Controller[NamespacedName, View]):
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             pod = new or old
             assert pod is not None
-            if old is not None and new is not None and _facts(old) == _facts(new):
+            if old is not None and new is not None and _endpoint_fields(old) == _endpoint_fields(new):
                 return
             cause = self._pods.change_revision
             for service in self._services.list(pod.namespace):
                 selector = service.spec.selector.items()
-                if selector and any(selector <= one.metadata.labels.items() for one in (old, new) if one is not None):
+                if selector and any(
+                    selector <= version.metadata.labels.items() for version in (old, new) if version is not None
+                ):
                     enqueue((service.namespace, service.name), cause)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-            one = new or old
-            assert one is not None
-            name = one.metadata.labels.get(SERVICE_LABEL)
-            if name and one.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
-                enqueue((one.namespace, name), self._slices.change_revision)
+            endpoint_slice = new or old
+            assert endpoint_slice is not None
+            name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+            if name and endpoint_slice.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
+                enqueue((endpoint_slice.namespace, name), self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
-            zones = [one.metadata.labels.get(ZONE_LABEL) if one is not None else None for one in (old, new)]
-            moved, weighs = zones[0] != zones[1], _weight(old) != _weight(new)
-            for service in self._services.list() if moved or weighs else ():
-                if moved or topologyhints.wants_hints(service.metadata.annotations):
+            zones = [version.metadata.labels.get(ZONE_LABEL) if version is not None else None for version in (old, new)]
+            zone_changed, cpus_changed = zones[0] != zones[1], _allocatable_cpus(old) != _allocatable_cpus(new)
+            for service in self._services.list() if zone_changed or cpus_changed else ():
+                if zone_changed or topologyhints.wants_hints(service.metadata.annotations):
                     enqueue((service.namespace, service.name), self._nodes.change_revision)
 
         enqueue_changed(self._services, enqueue)
@@ -366,43 +384,43 @@ class EndpointSliceController(Controller[NamespacedName, View]):
         if service.spec.selector:
             pods = self._pods.list(service.namespace, from_labels(service.spec.selector))
         nodes = (self._nodes.get("", pod.spec.node_name) for pod in pods)
-        zones = {node.name: node.metadata.labels[ZONE_LABEL] for node in nodes if node is not None and _zoned(node)}
+        zones = {node.name: node.metadata.labels[ZONE_LABEL] for node in nodes if node is not None and _has_zone(node)}
         slices = (
-            one
-            for one in self._slices.by_index("service", f"{service.namespace}/{service.name}")
-            if one.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
+            endpoint_slice
+            for endpoint_slice in self._slices.by_index("service", f"{service.namespace}/{service.name}")
+            if endpoint_slice.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
         )
         return View(service, tuple(pods), tuple(slices), zones, self._cpus(service))
 
     def _cpus(self, service: Service) -> dict[str, float]:
-        found: dict[str, float] = {}
+        by_zone: dict[str, float] = {}
         if topologyhints.wants_hints(service.metadata.annotations):
             for node in self._nodes.list():
-                if _zoned(node) and (cpus := _weight(node)):
+                if _has_zone(node) and (cpus := _allocatable_cpus(node)):
                     zone = node.metadata.labels[ZONE_LABEL]
-                    found[zone] = found.get(zone, 0.0) + cpus
-        return found
+                    by_zone[zone] = by_zone.get(zone, 0.0) + cpus
+        return by_zone
 
 
-def service_of(one: EndpointSlice) -> tuple[str, ...]:
-    """The index "service": by the Service that a slice belongs to, "namespace/name"."""
-    name = one.metadata.labels.get(SERVICE_LABEL)
-    return (f"{one.namespace}/{name}",) if name else ()
+def service_of(endpoint_slice: EndpointSlice) -> tuple[str, ...]:
+    """Index a slice by its Service, as "namespace/name"."""
+    name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+    return (f"{endpoint_slice.namespace}/{name}",) if name else ()
 
 
-def _zoned(node: Node) -> bool:
+def _has_zone(node: Node) -> bool:
     return ZONE_LABEL in node.metadata.labels
 
 
-def _weight(node: Node | None) -> float:
-    """The CPUs of a node that pods may run on."""
+def _allocatable_cpus(node: Node | None) -> float:
+    """Return a node's allocatable CPUs, or 0 for an unready or control plane node."""
     if node is None or not node.ready or any(label in node.metadata.labels for label in CONTROL_PLANE):
         return 0.0
     return float(quantity.parse(node.status.allocatable.get("cpu", "0")))
 
 
-def _facts(pod: Pod) -> tuple[Any, ...]:
-    """The parts of a pod that appear in its endpoint: most changes of a pod affect none of them."""
+def _endpoint_fields(pod: Pod) -> tuple[Any, ...]:
+    """Return the pod fields that affect its endpoint, so that other updates can be ignored."""
     return (
         pod.uid,
         pod.metadata.labels,

@@ -1,10 +1,12 @@
 """Mirrors manually managed Endpoints to EndpointSlices, so that a Service without a selector can have backends.
 
-Nodes read slices only, so each such object is mirrored into slices, one for each set of ports and address family,
-owned by it. Not mirrored: the Endpoints of Services with a selector (their slices came first, `endpoints.py`), what is
-labelled `endpointslice.kubernetes.io/skip-mirror: "true"`, leader-election records, and more than 1,000 addresses of a
-slice. Slices that others wrote for such a Service are left alone. Source of the rules: KEP-1672's successor in
-Kubernetes, EndpointSliceMirroring.
+Nodes read only slices. Each Endpoints object therefore gets, and owns, one slice for each address family and set of
+ports, with at most 1,000 addresses. Slices that others wrote for the Service are left alone.
+
+These are not mirrored: the Endpoints of a Service with a selector (`endpoints.py` builds those from slices), objects with
+the label `endpointslice.kubernetes.io/skip-mirror: "true"`, and leader election records.
+
+Source of the rules: Kubernetes' EndpointSliceMirroring controller.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from typing import Any, Final
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.network.endpoints import API
-from control.controllers.network.endpoints import MANAGED_BY as OURS
+from control.controllers.network.endpoints import MANAGED_BY as ENDPOINTS_MANAGED_BY
 from control.controllers.network.endpointslice import GENERATED_BASE_MAX, MANAGED_BY_LABEL, SERVICE_LABEL, service_of
 from control.views import Endpoints
 from steersman._reconciliation.intents import Create, Delete, Failure, Patch, Plan, Result
@@ -38,9 +40,9 @@ class View:
     """An Endpoints object with its Service and its mirrored slices.
 
     Attributes:
-    endpoints: what may be mirrored; None: it is gone.
-    service: of the same name.
-    slices: those that this controller wrote for it.
+        endpoints: None if the object was deleted.
+        service: the Service of the same name.
+        slices: the Service's slices that this controller manages.
     """
 
     endpoints: Endpoints | None
@@ -48,37 +50,37 @@ class View:
     slices: tuple[EndpointSlice, ...]
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Make the slices match the Endpoints."""
     plan = Plan()
-    left = {}
-    refusal = _not_mirrored(view)
-    wanted = {} if refusal or view.endpoints is None else _wanted(view.endpoints)
-    for one in sorted(view.slices, key=lambda one: one.name):
-        group = (one.address_type, tuple((p.name, p.port, p.protocol, p.app_protocol) for p in one.ports))
-        if one.deleting:
+    reusable = {}
+    skip_reason = _skip_reason(view)
+    desired = {} if skip_reason or view.endpoints is None else _desired_endpoints(view.endpoints)
+    for mirror in sorted(view.slices, key=lambda mirror: mirror.name):
+        group = (mirror.address_type, tuple((p.name, p.port, p.protocol, p.app_protocol) for p in mirror.ports))
+        if mirror.deleting:
             continue
-        if group in wanted and group not in left:
-            left[group] = one
+        if group in desired and group not in reusable:
+            reusable[group] = mirror
         else:
             plan.add(
-                Delete(EndpointSlice, one.name, one.namespace, uid=one.uid),
-                f"delete slice {one.name}: {refusal or 'no subset has its ports'}",
+                Delete(EndpointSlice, mirror.name, mirror.namespace, uid=mirror.uid),
+                f"delete slice {mirror.name}: {skip_reason or 'no subset has its ports'}",
             )
-    for group, addresses in wanted.items():
+    for group, addresses in desired.items():
         assert view.endpoints is not None
-        _write(view.endpoints, group, addresses, left.get(group), plan)
+        _write(view.endpoints, group, addresses, reusable.get(group), plan)
     return plan.result()
 
 
-def _not_mirrored(view: View) -> str:
-    """Why the Endpoints are not mirrored; empty: they are."""
+def _skip_reason(view: View) -> str:
+    """Return why the Endpoints object is not mirrored, or "" if it is."""
     endpoints, service = view.endpoints, view.service
     if endpoints is None or endpoints.deleting:
         return "the Endpoints object no longer exists"
     if service is None or service.deleting:
         return "no Service has this name"
-    if service.spec.selector or endpoints.key == "/".join(API) or OURS in endpoints.metadata.labels:
+    if service.spec.selector or endpoints.key == "/".join(API) or ENDPOINTS_MANAGED_BY in endpoints.metadata.labels:
         return "another controller manages the Service's slices"
     if endpoints.metadata.labels.get(SKIP_LABEL) == "true":
         return f"the label {SKIP_LABEL} is set"
@@ -87,7 +89,7 @@ def _not_mirrored(view: View) -> str:
     return ""
 
 
-def _wanted(endpoints: Endpoints) -> dict[Group, list[Document]]:
+def _desired_endpoints(endpoints: Endpoints) -> dict[Group, list[Document]]:
     groups: dict[Group, list[Document]] = {}
     for subset in endpoints.subsets:
         ports = tuple(
@@ -98,20 +100,20 @@ def _wanted(endpoints: Endpoints) -> dict[Group, list[Document]]:
             for address in subset.get(field) or ():
                 family = "IPv6" if ":" in address["ip"] else "IPv4"
                 groups.setdefault((family, ports), []).append(_endpoint(address, ready))
-    return {group: found[:ADDRESSES_MAX] for group, found in groups.items()}
+    return {group: addresses[:ADDRESSES_MAX] for group, addresses in groups.items()}
 
 
 def _endpoint(address: Document, ready: bool) -> Document:
-    kept = {key: address[key] for key in ("hostname", "nodeName", "targetRef") if address.get(key)}
-    return {"addresses": [address["ip"]], "conditions": {"ready": ready}, **kept}
+    optional_fields = {key: address[key] for key in ("hostname", "nodeName", "targetRef") if address.get(key)}
+    return {"addresses": [address["ip"]], "conditions": {"ready": ready}, **optional_fields}
 
 
 def _write(
-    endpoints: Endpoints, group: Group, addresses: list[Document], present: EndpointSlice | None, plan: Plan
+    endpoints: Endpoints, group: Group, addresses: list[Document], existing: EndpointSlice | None, plan: Plan
 ) -> None:
     family, ports = group
     labels = {**endpoints.metadata.labels, SERVICE_LABEL: endpoints.name, MANAGED_BY_LABEL: MANAGED_BY}
-    if present is None:
+    if existing is None:
         document = {
             "apiVersion": EndpointSlice.API_VERSION,
             "kind": EndpointSlice.KIND,
@@ -131,18 +133,18 @@ def _write(
         plan.add(Create(document, endpoints.namespace), f"mirror {len(addresses)} addresses of {endpoints.key}")
         return
     patch: Document = {}
-    if EndpointSlice.from_dict({"endpoints": addresses}).endpoints != present.endpoints:
+    if EndpointSlice.from_dict({"endpoints": addresses}).endpoints != existing.endpoints:
         patch["endpoints"] = addresses
-    if present.metadata.labels != labels:
-        gone = dict.fromkeys(key for key in present.metadata.labels if key not in labels)
-        patch["metadata"] = {"labels": {**gone, **labels}}
+    if existing.metadata.labels != labels:
+        removed_labels = dict.fromkeys(key for key in existing.metadata.labels if key not in labels)
+        patch["metadata"] = {"labels": {**removed_labels, **labels}}
     if patch:
-        change = Patch(EndpointSlice, present.name, patch, present.namespace, uid=present.uid)
+        change = Patch(EndpointSlice, existing.name, patch, existing.namespace, uid=existing.uid)
         plan.add(change, f"{endpoints.key} changed")
 
 
 class EndpointSliceMirroringController(Controller[NamespacedName, View]):
-    """Looks at Endpoints when they, their Service or one of their slices change."""
+    """Reconciles an Endpoints object when it, its Service or one of its slices changes."""
 
     name = NAME
     subject = "Endpoints"
@@ -155,15 +157,15 @@ class EndpointSliceMirroringController(Controller[NamespacedName, View]):
 
     def watch(self, enqueue: Enqueue) -> None:
         def changed(old: Service | Endpoints | None, new: Service | Endpoints | None) -> None:
-            one = new or old
-            assert one is not None
-            if OURS not in one.metadata.labels:
-                enqueue((one.namespace, one.name), one.metadata.revision)
+            obj = new or old
+            assert obj is not None
+            if ENDPOINTS_MANAGED_BY not in obj.metadata.labels:
+                enqueue((obj.namespace, obj.name), obj.metadata.revision)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-            for one in (old, new):
-                if one is not None and one.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
-                    enqueue((one.namespace, one.metadata.labels.get(SERVICE_LABEL, "")), one.metadata.revision)
+            for mirror in (old, new):
+                if mirror is not None and mirror.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
+                    enqueue((mirror.namespace, mirror.metadata.labels.get(SERVICE_LABEL, "")), mirror.metadata.revision)
 
         self._services.subscribe(changed)
         self._endpoints.subscribe(changed)
@@ -171,9 +173,9 @@ class EndpointSliceMirroringController(Controller[NamespacedName, View]):
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
         slices = tuple(
-            one
-            for one in self._slices.by_index("service", f"{key[0]}/{key[1]}")
-            if one.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
+            mirror
+            for mirror in self._slices.by_index("service", f"{key[0]}/{key[1]}")
+            if mirror.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY
         )
         endpoints = self._endpoints.get(*key)
         if endpoints is None and not slices:

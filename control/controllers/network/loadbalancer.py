@@ -1,16 +1,17 @@
-"""Addresses for Services of type LoadBalancer, from the pool that the administrator names.
+"""Assigns addresses from the administrator's pool to Services of type LoadBalancer.
 
-All such Services are looked at together, so that two never get what only one can have. A Service keeps its address for as long as
-it wants one and the pool contains it. It gets the address that it asks for (`spec.loadBalancerIP`), else a
-free one, else one that others have on other ports. Which node announces an address on the network is decided elsewhere
-(`announcer`).
+All these Services are reconciled together, so that assignments never conflict. A Service gets the address in its
+`spec.loadBalancerIP`, or else a free address, or else an address that other Services use on different ports. It keeps
+the address for as long as it needs it and the pool contains it. `announcer` chooses the node that announces each
+address.
 
-An address outside the pool is not announced. If this controller assigned it, as `metadata.managedFields` records, it is
+An address outside the pool is not announced. If `metadata.managedFields` shows that this controller assigned it, it is
 replaced. Addresses that another controller or a user wrote are never changed.
 
-Services with a `loadBalancerClass` other than ours are left to others, and so are all while there is no pool
-(`nodebalancer` may serve those).
-Source: Kubernetes' service controller, whose place this takes; the rules of sharing are MetalLB's.
+Services with another `loadBalancerClass` are ignored. Without a pool, no address is assigned, but `nodebalancer` may
+serve the Services.
+
+This replaces Kubernetes' service controller. The rules for sharing addresses are MetalLB's.
 """
 
 from __future__ import annotations
@@ -32,12 +33,12 @@ from steersman_common import nodebalancer
 from steersman_common.annotations import ANNOUNCED_BY
 
 NAME: Final = "service-lb-controller"
-CLASS: Final = "steersman.io/load-balancer"  # spec.loadBalancerClass of Services that want ours and no other
-ALL: Final = "all Services"  # the one key
+CLASS: Final = "steersman.io/load-balancer"  # the spec.loadBalancerClass that selects this controller
+ALL: Final = "all Services"  # the only key in the work queue
 
 
 class NoAddressError(Exception):
-    """A Service cannot have an address; the message says why, and what to do."""
+    """No address can be assigned to a Service. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,10 +46,10 @@ class View:
     """All Services that need or have a load balancer address.
 
     Attributes:
-    services: those of type LoadBalancer, and those that were and still say so in their status.
-    changed: keys of the Services that changed since the last look: only these get events about their problems.
-    outdated: keys of the Services whose address this controller assigned, and that the pool no longer contains.
-    on_nodes: without a pool, Services are served at the nodes' addresses.
+        services: LoadBalancer Services, and other Services that still have an address in their status.
+        changed: keys of the Services that changed since the last reconcile. Only these get events about problems.
+        outdated: keys of the Services whose address this controller assigned, and that the pool no longer contains.
+        on_nodes: whether Services are served at the nodes' addresses if there is no pool.
     """
 
     services: tuple[Service, ...]
@@ -58,44 +59,44 @@ class View:
     on_nodes: bool = False
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Give addresses to those that have none, the oldest first, and take them from those that are no longer load balancers."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Assign addresses, oldest Service first. Remove them from Services that are no longer load balancers."""
     plan = Plan()
-    balanced = [service for service in view.services if service.spec.type == "LoadBalancer"]
+    load_balancers = [service for service in view.services if service.spec.type == "LoadBalancer"]
     for service in view.services:
         if service.spec.type != "LoadBalancer":
-            plan.add(_status(service, ""), f"{service.key} is no longer of type LoadBalancer")
+            plan.add(_status_patch(service, ""), f"{service.key} is no longer of type LoadBalancer")
             if ANNOUNCED_BY in service.metadata.annotations:
-                plan.add(_release(service))
-    ours = [service for service in balanced if is_ours(service)]
+                plan.add(_clear_announcer(service))
+    managed = [service for service in load_balancers if is_managed(service)]
     if not view.pool:
-        _warn_no_pool(ours, view, plan)
+        _warn_no_pool(managed, view, plan)
         return plan.result()
-    held = _Allocations()
-    for service in balanced:
+    allocations = _Allocations()
+    for service in load_balancers:
         for address in addresses(service):
-            held.add(address, service)
-    for service in sorted(ours, key=lambda one: (one.metadata.creation_timestamp, one.key)):
-        wanted, present = service.spec.load_balancer_ip, addresses(service)
+            allocations.add(address, service)
+    for service in sorted(managed, key=lambda service: (service.metadata.creation_timestamp, service.key)):
+        requested, assigned = service.spec.load_balancer_ip, addresses(service)
         outdated = service.key in view.outdated
-        if service.deleting or (present and wanted in ("", *present) and not outdated):
+        if service.deleting or (assigned and requested in ("", *assigned) and not outdated):
             continue
         try:
-            address = _choose(service, view.pool, held)
+            address = _choose(service, view.pool, allocations)
         except NoAddressError as error:
             if outdated:
-                plan.add(_replacement(service, "", view.pool), f"withdraw {present[0]} from {service.key}")
+                plan.add(_replacement(service, "", view.pool), f"withdraw {assigned[0]} from {service.key}")
             if outdated or service.key in view.changed:
                 text = f'Failed to allocate IP for "{service.key}": {error}'
                 plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
             continue
-        held.add(address, service)
-        patch = _replacement(service, address, view.pool) if outdated else _status(service, address)
+        allocations.add(address, service)
+        patch = _replacement(service, address, view.pool) if outdated else _status_patch(service, address)
         plan.add(patch, f"assign {address} to {service.key}")
     return plan.result()
 
 
-def is_ours(service: Service) -> bool:
+def is_managed(service: Service) -> bool:
     """Whether this controller gives the Service its address."""
     return service.spec.load_balancer_class in (None, CLASS) and not any(
         ingress.hostname for ingress in service.status.load_balancer.ingress
@@ -109,12 +110,12 @@ def is_on_nodes(namespaces: Cache[Namespace]) -> bool:
 
 
 def addresses(service: Service) -> tuple[str, ...]:
-    """Where a Service's load balancer answers."""
+    """Return the load balancer IPs in a Service's status."""
     return tuple(ingress.ip for ingress in service.status.load_balancer.ingress if ingress.ip)
 
 
 def mode_of(address: str) -> str:
-    """ "VIP": nodes serve what is sent to the address. One of 127/8 belongs to the machine of a lab, which passes it on."""
+    """Return an address's ipMode. A lab's host proxies loopback addresses, and nodes serve all others as a VIP."""
     return "Proxy" if ipaddress.ip_address(address).is_loopback else "VIP"
 
 
@@ -142,7 +143,7 @@ def _warn_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
 
 @dataclass(slots=True)
 class _Allocations:
-    """Which Services have which address."""
+    """The Services that use each address."""
 
     by_address: dict[str, dict[str, Service]] = field(default_factory=dict)
 
@@ -150,7 +151,7 @@ class _Allocations:
         self.by_address.setdefault(address, {})[service.key] = service
 
     def conflict(self, address: str, service: Service) -> str:
-        """Why a Service cannot have an address beside those that have it; "" when it can."""
+        """Return why a Service cannot share an address with its current users, or "" if it can."""
         for key, other in self.by_address.get(address, {}).items():
             if key == service.key:
                 continue
@@ -164,20 +165,20 @@ class _Allocations:
         return ""
 
 
-def _choose(service: Service, pool: AddressPool, held: _Allocations) -> str:
-    """Raises NoAddressError."""
-    wanted = service.spec.load_balancer_ip
-    if wanted:
-        if wanted not in pool:
-            raise NoAddressError(f"spec.loadBalancerIP {wanted} is not in --load-balancer-addresses {pool.text}")
-        if why := held.conflict(wanted, service):
-            raise NoAddressError(why)
-        return wanted
+def _choose(service: Service, pool: AddressPool, allocations: _Allocations) -> str:
+    """Return the requested address, a free one or a shared one. Raise NoAddressError if there is none."""
+    requested = service.spec.load_balancer_ip
+    if requested:
+        if requested not in pool:
+            raise NoAddressError(f"spec.loadBalancerIP {requested} is not in --load-balancer-addresses {pool.text}")
+        if conflict := allocations.conflict(requested, service):
+            raise NoAddressError(conflict)
+        return requested
     for address in pool:
-        if address not in held.by_address:
+        if address not in allocations.by_address:
             return address
     for address in pool:
-        if not held.conflict(address, service):
+        if not allocations.conflict(address, service):
             return address
     raise NoAddressError(f"every address in --load-balancer-addresses {pool.text} is already in use on these ports")
 
@@ -186,17 +187,17 @@ def _ports(service: Service) -> set[tuple[str, int]]:
     return {(port.protocol, port.port) for port in service.spec.ports}
 
 
-def _can_share(one: Service, other: Service) -> bool:
-    """Whether one node can serve both: with Local it must have pods of both."""
-    return "Local" not in (one.spec.external_traffic_policy, other.spec.external_traffic_policy) or (
-        one.namespace == other.namespace and one.spec.selector == other.spec.selector
+def _can_share(service: Service, other: Service) -> bool:
+    """Return whether one node can serve both Services. With the Local policy, they must select the same pods."""
+    return "Local" not in (service.spec.external_traffic_policy, other.spec.external_traffic_policy) or (
+        service.namespace == other.namespace and service.spec.selector == other.spec.selector
     )
 
 
 # --- writing ----------------------------------------------------------------------------------------------------------
 
 
-def _status(service: Service, address: str) -> Patch:
+def _status_patch(service: Service, address: str) -> Patch:
     balancer: dict[str, Any] = {"ingress": [{"ip": address, "ipMode": mode_of(address)}] if address else None}
     event = RecordEvent(reference(service), NORMAL, "IPAllocated", f'Assigned IP ["{address}"]') if address else None
     return Patch(
@@ -206,7 +207,7 @@ def _status(service: Service, address: str) -> Patch:
         service.namespace,
         subresource="status",
         uid=service.uid,
-        revision=service.metadata.resource_version if address else "",  # it may want no address by now
+        revision=service.metadata.resource_version if address else "",  # its type may have changed since
         done=event,
     )
 
@@ -216,23 +217,23 @@ def _replacement(service: Service, address: str, pool: AddressPool) -> Patch:
     outcome = f"replaced by {address}. Update clients and DNS records" if address else "withdrawn"
     text = f"{addresses(service)[0]} is not in --load-balancer-addresses {pool.text}, so it was {outcome}"
     event = RecordEvent(reference(service), WARNING, "AddressOutsidePool", text)
-    return replace(_status(service, address), revision=service.metadata.resource_version, done=event)
+    return replace(_status_patch(service, address), revision=service.metadata.resource_version, done=event)
 
 
-def _release(service: Service) -> Patch:
+def _clear_announcer(service: Service) -> Patch:
     patch = {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
     return Patch(Service, service.name, patch, service.namespace, uid=service.uid)
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What `--load-balancer-addresses` says."""
+    """The pool from `--load-balancer-addresses`."""
 
     pool: AddressPool
 
 
 class LoadBalancerController(Controller[str, View]):
-    """Looks at all Services that want an address when one of them changes."""
+    """Reconciles all LoadBalancer Services when any of them changes."""
 
     name = NAME
     options = Options
@@ -247,7 +248,7 @@ class LoadBalancerController(Controller[str, View]):
 
     def watch(self, enqueue: Enqueue) -> None:
         def changed(old: Service | None, new: Service | None) -> None:
-            if not any(one is not None and balanced(one) for one in (old, new)):
+            if not any(service is not None and balanced(service) for service in (old, new)):
                 return
             if new is not None and (old is None or old.spec != new.spec):
                 self._changed.add(new.key)
@@ -263,7 +264,7 @@ class LoadBalancerController(Controller[str, View]):
         return View(services, self._pool, changed, outdated, is_on_nodes(self._namespaces))
 
     async def _is_outdated(self, service: Service) -> bool:
-        if not is_ours(service) or all(address in self._pool for address in addresses(service)):
+        if not is_managed(service) or all(address in self._pool for address in addresses(service)):
             return False
         if nodebalancer.condition_of(service) is not None:
             return False
@@ -281,5 +282,5 @@ class LoadBalancerController(Controller[str, View]):
 
 
 def balanced(service: Service) -> tuple[str, ...]:
-    """The index "balanced": Services that want an address from outside, or have one."""
+    """Index the Services that need or still have a load balancer address."""
     return (ALL,) if service.spec.type == "LoadBalancer" or service.status.load_balancer.ingress else ()

@@ -72,21 +72,21 @@ class View:
 
 def reconcile(view: View, now: dt.datetime) -> Result:
     """Bring each Service's addresses, ports and condition up to date."""
-    plan, ours = Plan(), []
+    plan, managed = Plan(), []
     for service in sorted(view.services, key=lambda service: (service.metadata.creation_timestamp, service.key)):
         eligible = service.spec.type == "LoadBalancer" and service.spec.load_balancer_class in (None, CLASS)
         if not view.enabled or not eligible or _foreign_entries(service):
             _withdraw(service, plan)
         elif not _has_other_controller(service):
-            ours.append(service)
+            managed.append(service)
         else:
             message = (
                 f"another controller manages this Service: it cleared the address or added the finalizer {CLOUD_FINALIZER}. "
                 f"To use the nodes' addresses instead, recreate the Service with loadBalancerClass {CLASS}"
             )
             _write(service, (), OTHER_CONTROLLER, message, now, plan)
-    owners = _port_owners(ours)
-    for service in ours:
+    owners = _port_owners(managed)
+    for service in managed:
         _serve(service, view, owners, now, plan)
     return plan.result()
 
@@ -155,10 +155,10 @@ def _serve(service: Service, view: View, owners: Mapping[str, str], now: dt.date
         return
     hosts = _candidates(service, view)
     if not hosts:
-        wanted = service.spec.load_balancer_ip
+        requested = service.spec.load_balancer_ip
         message = (
-            f"spec.loadBalancerIP {wanted} is not the address of a node, and the cluster has no address pool"
-            if wanted
+            f"spec.loadBalancerIP {requested} is not the address of a node, and the cluster has no address pool"
+            if requested
             else f"the cluster has no node without the label {EXCLUDED}"
         )
         _write(service, (), NO_NODE, message, now, plan)
@@ -181,8 +181,8 @@ def _host_conflicts(ports: Iterable[ServicePort], hosts: list[Host]) -> Iterator
     for port in ports:
         if names := [host.name for host in hosts if _name(port) in host.ports_in_use]:
             more = f" and {len(names) - NAMED_NODES} more" if len(names) > NAMED_NODES else ""
-            where = ", ".join(names[:NAMED_NODES]) + more
-            yield f"port {_name(port)} is used by another program or a pod's hostPort on {where}"
+            node_names = ", ".join(names[:NAMED_NODES]) + more
+            yield f"port {_name(port)} is used by another program or a pod's hostPort on {node_names}"
 
 
 def _write(
@@ -190,11 +190,11 @@ def _write(
 ) -> None:
     status = HAS_ADDRESS if entries else "False"
     condition = conditions.build(service.status.conditions, SERVED_BY_NODES, status, reason, message, now)
-    is_news = condition != condition_of(service)
-    if not is_news and entries == service.status.load_balancer.ingress:
+    condition_changed = condition != condition_of(service)
+    if not condition_changed and entries == service.status.load_balancer.ingress:
         return
     severity = NORMAL if reason in (SERVED, OTHER_CONTROLLER) else WARNING
-    event = RecordEvent(reference(service), severity, reason, message) if is_news else None
+    event = RecordEvent(reference(service), severity, reason, message) if condition_changed else None
     documents = conditions.documents(conditions.put(service.status.conditions, condition))
     plan.add(_patch(service, entries, documents, event), f"{service.key}: {message}")
 
@@ -259,7 +259,7 @@ def _uses_node_ports(service: Service) -> tuple[str, ...]:
 
 
 class NodeBalancerController(Controller[str, View]):
-    """Looks at all Services that want an address when one of them, a node or the cluster's setting changes."""
+    """Reconciles all LoadBalancer Services when one of them, a node or the cluster's setting changes."""
 
     name = NAME
     options = Options
@@ -316,7 +316,7 @@ class NodeBalancerController(Controller[str, View]):
         """Terminating pods count while they serve: clients still have their node's address."""
         return frozenset(
             endpoint.node_name
-            for piece in self._slices.by_index("service", service.key)
-            for endpoint in piece.endpoints
+            for endpoint_slice in self._slices.by_index("service", service.key)
+            for endpoint in endpoint_slice.endpoints
             if endpoint.node_name and (endpoint.conditions.ready is not False or endpoint.conditions.serving)
         )

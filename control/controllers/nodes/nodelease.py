@@ -1,8 +1,7 @@
 """Maintains a Lease for each node in `kube-node-lease` with the time of its last heartbeat, for tools that read it.
 
-Heartbeats stay in the leader's memory, and nothing is decided by these objects (`nodelifecycle` decides, by the
-heartbeats themselves). So they are renewed once in a while, not at every heartbeat; the Lease of a silent node keeps
-its last time. A Lease goes with its Node, which owns it.
+These Leases are informational: `nodelifecycle` uses the heartbeats in the leader's memory. A Lease is therefore renewed
+only every `RENEW_S`, and a silent node's Lease keeps its last time. The Node owns its Lease, so both are deleted together.
 """
 
 from __future__ import annotations
@@ -28,9 +27,8 @@ class View:
     """A node, its Lease and the age of its last heartbeat.
 
     Attributes:
-    node: whose Lease it is.
-    lease: None: it has none yet.
-    silence: seconds since the node was last heard from; None: this leader never heard from it.
+        lease: None if the node has no Lease yet.
+        silence: the seconds since the last heartbeat, or None if this leader has received none.
     """
 
     node: Node
@@ -39,7 +37,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Create or renew the Lease of a node that was heard from since the last renewal."""
+    """Create the node's Lease, or renew it if the node has sent a newer heartbeat."""
     plan = Plan(requeue_after=RENEW_S)
     if view.silence is None:
         return plan.result()
@@ -61,7 +59,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 
 class NodeLeaseController(Controller[str, View]):
-    """Looks at a node when it appears or its readiness changes, and once in a while."""
+    """Reconciles a node when it is created, when its readiness changes, and every `RENEW_S`."""
 
     name = NAME
     options = Options

@@ -1,20 +1,20 @@
-"""Node life cycle: notice lost nodes, keep new pods off them, and have the pods that were there replaced.
+"""Detects lost nodes, taints them, and has their pods replaced.
 
-Heartbeats stay in the leader's memory and come here as the seconds since the last one. A node is silent when that is
-more than its lease plus a margin; a new leader, which has heard from no node yet, counts from the start of its
-leadership plus a second for each hundred nodes, or from the node's creation if that is later. A silent node's Ready
-becomes Unknown, its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when they no
-longer tolerate it (DefaultTolerationSeconds of admission). `tainteviction` decides which of them are replaced, and
-when.
+Heartbeats are kept in the leader's memory. A node is silent when its last heartbeat is older than its lease plus a
+margin. A new leader has no heartbeats yet. It counts from the start of its term plus one second per hundred nodes, or
+from the node's creation if that is later.
 
-Silent is not dead: the agent and its pods run on without us. So when many nodes are silent at once, which is then more
-likely our network than all of theirs, their pods are replaced slowly or not at all (`nodezones`), and while no node is
-heard from, not even their readiness is changed: Services go on with what they have. In either case, pods that remain on
-a silent node get the `status.reason` NodeNotReady.
+A silent node's Ready condition becomes Unknown, its pods become unready, and it gets the taint `unreachable`. Its pods
+are evicted when their toleration expires (see the DefaultTolerationSeconds admission plug-in). `tainteviction` decides
+which pods are replaced, and when.
 
-A node that is back reports its status again; the taints follow its Ready condition. Who writes what: Ready and the
-pressure conditions are the agent's while it is heard from and ours while it is silent; the taints
-`node.kubernetes.io/*` of the conditions and of `spec.unschedulable` are ours alone.
+A silent node may still run its pods. If many nodes are silent at once, the control plane's network is the likely fault,
+so evictions slow down or stop (`nodezones`). If all nodes are silent, pods also keep their readiness, so that Services
+keep their endpoints. In both cases, pods that remain on a silent node get the `status.reason` NodeNotReady.
+
+The agent writes the Ready and pressure conditions, and this controller writes them only while the node is silent. The
+`node.kubernetes.io/*` taints for these conditions and for `spec.unschedulable` are written only by this controller.
+When a node returns and reports its status, the taints are updated to match.
 """
 
 from __future__ import annotations
@@ -45,11 +45,11 @@ from steersman_common.annotations import fenced_by_lease
 
 NAME = "node-controller"
 LEASE_S = 8.0
-# Beyond the lease: covers a heartbeat's travel time and the drift of clocks; lengthens fail-over by as much.
+# Added to the lease to cover heartbeat latency and clock drift. It delays failover by the same time.
 MARGIN_S = 2.0
-# After a node counts as lost, until its pods say so. Most pods have been evicted by then, and need no further write.
+# The delay before a lost node's pods get a `status.reason`. Most are evicted by then, which saves the write.
 UNKNOWN_AFTER_S = 10.0
-CHECK_SLACK_S = 0.05  # look just after the lease ends, not just before
+CHECK_SLACK_S = 0.05  # check just after the lease ends, not just before
 RECHECK_S = 5.0  # while so many nodes are silent that evictions are paused
 AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 CONDITION_TAINTS = {  # condition type -> taint when it is True
@@ -59,13 +59,13 @@ CONDITION_TAINTS = {  # condition type -> taint when it is True
     "NetworkUnavailable": "node.kubernetes.io/network-unavailable",
 }
 MANAGED_TAINTS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
-REUNION_S = 0.01  # for each node, until a new leader can have heard from all of them
-HEARTBEATS_PER_S = 100.0  # that a leader handles cheaply
+REUNION_S = 0.01  # extra time per node for all agents to reconnect to a new leader
+HEARTBEATS_PER_S = 100.0  # the rate that a leader handles cheaply
 HEARTBEATS_PER_LEASE = 4  # at least, however large the cluster is
 
 
 def heartbeat_period(nodes: int, lease_s: float, shortest_s: float = 1.0) -> float:
-    """Seconds between two heartbeats of a node: the more nodes, the longer, as far as the lease allows."""
+    """Return the seconds between a node's heartbeats. The period grows with the cluster, as far as the lease allows."""
     return max(shortest_s, min(nodes / HEARTBEATS_PER_S, lease_s / HEARTBEATS_PER_LEASE))
 
 
@@ -73,12 +73,12 @@ class Heartbeats(Protocol):
     """The heartbeats that the session service has received."""
 
     def last(self, node_name: str) -> float | None:
-        """Monotonic seconds of the last heartbeat that this leader received; None when it received none."""
+        """Return the monotonic time of a node's last heartbeat, or None if this leader has received none."""
         ...
 
     @property
     def deaf(self) -> bool:
-        """Whether no node at all was heard from lately."""
+        """Whether the leader has recently received no heartbeat from any node."""
         ...
 
 
@@ -87,15 +87,14 @@ class View:
     """A node, its pods and the age of its last heartbeat.
 
     Attributes:
-    name: the node's.
-    node: None when pods are bound to a node that does not exist.
-    pods: bound to it.
-    silence: seconds since it was last heard from, or since this leader began.
-    lease: seconds after its last acknowledged heartbeat that the agent may run pods that are fenced by it.
-    missing: seconds since it was first noticed that the node does not exist.
-    turn: in how many seconds its pods may be replaced, if it is lost; infinity: not while so many nodes are lost.
-    deaf: no node at all is heard from.
-    exclusive: the uids of its pods with volumes that one node at a time may use.
+        node: None if pods are bound to a node that does not exist.
+        pods: the pods that are bound to the node.
+        silence: the seconds since the last heartbeat, or since this leader's term began.
+        lease: how long the agent may run lease-fenced pods after its last acknowledged heartbeat, in seconds.
+        missing: the seconds since the controller noticed that the node does not exist.
+        turn: the seconds until the rate limit allows evictions from the node. Infinite while evictions are paused.
+        deaf: the leader receives no heartbeats from any node.
+        exclusive: the UIDs of pods with a volume that only one node at a time may use.
     """
 
     name: str
@@ -120,7 +119,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Conditions, taints, evictions."""
+    """Update a node's conditions and taints, and evict its pods as needed."""
     plan = Plan()
     if view.node is None:
         _remove_stranded(view, plan)
@@ -129,18 +128,19 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     lost = view.silent and status != "Unknown"
     if not view.silent:
         plan.again(view.grace - view.silence + CHECK_SLACK_S)
-    # first: it is conditional on the revision seen
-    taints = _taint(view, view.node, "Unknown" if lost else status, now, plan)
+    # Patch the taints first, because that patch requires the observed resourceVersion.
+    taints = _sync_taints(view, view.node, "Unknown" if lost else status, now, plan)
     if lost:
         _mark_unknown(view, now, plan)
     if not view.silent:
-        if not any(taint.key == UNREACHABLE for taint in taints):  # else the agent's next status lifts it
+        # a returned node's next status report removes that taint
+        if not any(taint.key == UNREACHABLE for taint in taints):
             tainteviction.evict(view.pods, taints, view.name, now, plan)
         return plan.result()
     if not view.deaf:
         _mark_pods_unready(view, now, plan)
     _mark_pods_unknown(view, plan)
-    _replace(view, taints, now, plan)
+    _replace_pods(view, taints, now, plan)
     return plan.result()
 
 
@@ -184,53 +184,52 @@ def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
     )
 
 
-def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> tuple[Taint, ...]:
-    """Bring our taints in line with the conditions; returns the taints as they then are.
+def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> tuple[Taint, ...]:
+    """Update the managed taints to match the node's conditions, and return all resulting taints.
 
-    Pods are made to leave (NoExecute) when the node's turn for eviction comes.
-
-    Users' NoExecute taints get the time from which tolerations count, if they have none.
+    The NoExecute taint is added only when the eviction rate limit allows it. Users' NoExecute taints get a `timeAdded`
+    if they have none, because tolerationSeconds counts from it.
     """
-    wanted: list[tuple[str, str]] = []
+    desired: list[tuple[str, str]] = []
     if ready in ("Unknown", "False"):
         key = UNREACHABLE if ready == "Unknown" else NOT_READY
-        wanted.append((key, NO_SCHEDULE))
+        desired.append((key, NO_SCHEDULE))
         if view.turn <= 0:
-            wanted.append((key, NO_EXECUTE))
+            desired.append((key, NO_EXECUTE))
         else:
             plan.again(min(view.turn, RECHECK_S))
     if node.spec.unschedulable:
-        wanted.append((UNSCHEDULABLE, NO_SCHEDULE))
+        desired.append((UNSCHEDULABLE, NO_SCHEDULE))
     for kind, key in CONDITION_TAINTS.items():
         condition = node.condition(kind)
         if condition is not None and condition.status == "True":
-            wanted.append((key, NO_SCHEDULE))
-    present = {(taint.key, taint.effect): taint for taint in node.spec.taints}
-    stay = [
-        taint for taint in node.spec.taints if taint.key not in MANAGED_TAINTS or (taint.key, taint.effect) in wanted
+            desired.append((key, NO_SCHEDULE))
+    existing = {(taint.key, taint.effect): taint for taint in node.spec.taints}
+    retained = [
+        taint for taint in node.spec.taints if taint.key not in MANAGED_TAINTS or (taint.key, taint.effect) in desired
     ]
-    kept = [
+    timestamped = [
         msgspec.structs.replace(taint, time_added=_rounded_up(now))
         if taint.effect == NO_EXECUTE and not taint.time_added
         else taint
-        for taint in stay
+        for taint in retained
     ]
     added = [
         Taint(key=key, effect=effect, time_added=_rounded_up(now))
-        for key, effect in wanted
-        if (key, effect) not in present
+        for key, effect in desired
+        if (key, effect) not in existing
     ]
-    taints = (*kept, *added)
+    taints = (*timestamped, *added)
     if taints == node.spec.taints:
         return taints
-    gone = [taint for taint in node.spec.taints if taint not in stay]
-    if view.turn == math.inf and (added or gone):
+    removed = [taint for taint in node.spec.taints if taint not in retained]
+    if view.turn == math.inf and (added or removed):
         message = (
             f"Pods on node {node.name} are not evicted: so many nodes are not ready that the control plane's own "
             "network may be at fault"
         )
         plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
-    changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in gone]
+    changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in removed]
     plan.add(
         Patch(
             Node,
@@ -250,7 +249,7 @@ def _rounded_up(now: dt.datetime) -> str:
 
 
 def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
-    """Take the pods out of their Services, since their health is unknown; and report what becomes of them."""
+    """Mark the pods as unready, because their health is unknown. The message says if a pod will not be replaced."""
     timestamp = rfc3339(now)
     for pod in view.pods:
         before = pod.condition("Ready")
@@ -292,26 +291,26 @@ def _mark_pods_unknown(view: View, plan: Plan) -> None:
         )
 
 
-def _replace(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan: Plan) -> None:
+def _replace_pods(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan: Plan) -> None:
     """Have the pods of a silent node replaced, where that is safe without the node's confirmation."""
-    leaving = []
+    evictable = []
     for pod in view.pods:
-        fenced = tainteviction.fence_over(pod, view.grace)
+        fenced_after_s = tainteviction.fence_over(pod, view.grace)
         if tainteviction.out_of_service(pod, taints):
             tainteviction.remove(pod, plan, f"node {view.name} is out of service")
-        elif view.silence >= fenced:
+        elif view.silence >= fenced_after_s:
             tainteviction.remove(
                 pod, plan, f"the lease of node {view.name} has expired, so the node has stopped the pod"
             )
-        elif fenced < math.inf:
-            plan.again(fenced - view.silence)
+        elif fenced_after_s < math.inf:
+            plan.again(fenced_after_s - view.silence)
         elif not tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive):
-            leaving.append(pod)
-    tainteviction.evict(leaving, taints, view.name, now, plan)
+            evictable.append(pod)
+    tainteviction.evict(evictable, taints, view.name, now, plan)
 
 
 def _remove_stranded(view: View, plan: Plan) -> None:
-    """Pods of a node that somebody deleted go as soon as they would have been replaced had it been lost."""
+    """Delete the pods of a deleted node, after the same delay as on a lost node."""
     for pod in view.pods:
         seconds = tainteviction.tolerated(pod)
         wait = 0.0 if pod.finished else view.grace + (seconds if seconds < math.inf else 0.0)
@@ -326,8 +325,8 @@ class Options:
     """The heartbeats and the lease duration that this controller needs.
 
     Attributes:
-    heartbeats: when each node was last heard from.
-    lease: returns the longest lease that any agent may hold, in seconds. It changes with the size of the cluster.
+        heartbeats: the time of each node's last heartbeat.
+        lease: returns the longest lease that any agent may hold, in seconds. It changes with the size of the cluster.
     """
 
     heartbeats: Heartbeats
@@ -335,7 +334,7 @@ class Options:
 
 
 class NodeLifecycle(Controller[str, View]):
-    """Looks at a node when it or its pods change, and when its silence could have become too long."""
+    """Reconciles a node when it or its pods change, and when its heartbeat could be overdue."""
 
     name = NAME
     options = Options
@@ -348,7 +347,7 @@ class NodeLifecycle(Controller[str, View]):
         self._heartbeats = options.heartbeats
         self._clock = context.clock
         self._lease = options.lease
-        self._began = self._clock.monotonic()
+        self._started_at = self._clock.monotonic()
         self._missing: dict[str, float] = {}
         self._claims = context.cache(PersistentVolumeClaim)
         self._zones = Zones()
@@ -386,11 +385,12 @@ class NodeLifecycle(Controller[str, View]):
             return View(key, None, pods, 0.0, self._lease(), now - since, failure)
         self._missing.pop(key, None)
         last_heartbeat = self._heartbeats.last(key)
-        expected = self._began + math.floor(len(self._nodes) * REUNION_S)
+        expected = self._started_at + math.floor(len(self._nodes) * REUNION_S)
         silence = max(
-            now - (last_heartbeat if last_heartbeat is not None and last_heartbeat >= self._began else expected), 0.0
+            now - (last_heartbeat if last_heartbeat is not None and last_heartbeat >= self._started_at else expected),
+            0.0,
         )
-        if last_heartbeat is None:  # a node that someone wrote by hand has as long as any other to be heard from
+        if last_heartbeat is None:  # a newly created Node gets the full grace period for its first heartbeat
             age = (self._clock.now() - parse_time(node.metadata.creation_timestamp)).total_seconds()
             silence = min(silence, max(age, 0.0))
         view = View(key, node, pods, silence, self._lease(), 0.0, failure)
@@ -419,5 +419,5 @@ class NodeLifecycle(Controller[str, View]):
 
 
 def node_of(pod: Pod) -> tuple[str, ...]:
-    """The index "node": by the node that a pod is bound to."""
+    """Index a pod by its node."""
     return (pod.spec.node_name,) if pod.spec.node_name else ()

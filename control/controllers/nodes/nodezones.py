@@ -1,13 +1,11 @@
-"""Limits the rate of evictions from lost nodes: one node at a time, and none when the control plane is probably the
-one that is cut off.
+"""Limits the rate of evictions from lost nodes, and pauses them if the control plane may be partitioned.
 
-Nodes are counted by zone (the labels `topology.kubernetes.io/region` and `…/zone`), as Kubernetes' node life cycle
-controller does it:
+As in Kubernetes, nodes are grouped by the labels `topology.kubernetes.io/region` and `…/zone`:
 
-- Usually a node's turn comes every `EVICTION_INTERVAL_S` seconds in each zone; the first has it at once.
-- While `UNHEALTHY_ZONE_THRESHOLD` of a zone's nodes or more are not ready, turns come rarely in a large zone,
-  and none in a small one.
-- While no node of the cluster is ready, there are no turns: the control plane is probably the one that is cut off.
+- Normally, each zone starts evicting from one node every `EVICTION_INTERVAL_S`. The first node does not wait.
+- If at least `UNHEALTHY_ZONE_THRESHOLD` of a zone's nodes are not ready, but not all of them, evictions slow down in a
+  large zone and stop in a small one.
+- If no node in the cluster is ready, evictions stop, because the control plane is probably cut off.
 
 Source of the rules and numbers: k8s.io/kubernetes/pkg/controller/nodelifecycle.
 """
@@ -31,20 +29,20 @@ Zone = tuple[str, str]
 
 
 def zone_of(node: Node) -> Zone:
-    """Region and zone of a node, empty where it does not say."""
+    """Return a node's region and zone. A missing label gives ""."""
     labels = node.metadata.labels
     return labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, "")
 
 
 class Zones:
-    """The nodes by zone, and which of the lost ones have had their turn. Times are monotonic."""
+    """Tracks the nodes of each zone, and when evictions from each lost node may start. Times are monotonic."""
 
     def __init__(self) -> None:
         self._zones: dict[str, Zone] = {}  # of each node
         self._nodes: defaultdict[Zone, set[str]] = defaultdict(set)
         self._lost: defaultdict[Zone, set[str]] = defaultdict(set)
-        self._turns: dict[str, float] = {}
-        self._next: dict[Zone, float] = {}
+        self._eviction_times: dict[str, float] = {}
+        self._next_slot: dict[Zone, float] = {}
 
     def note(self, node: Node, *, ready: bool) -> None:
         """Record a node's current state."""
@@ -55,36 +53,36 @@ class Zones:
             self._nodes[zone].add(node.name)
         if ready:
             self._lost[zone].discard(node.name)
-            self._turns.pop(node.name, None)
+            self._eviction_times.pop(node.name, None)
         else:
             self._lost[zone].add(node.name)
 
     def forget(self, name: str) -> None:
-        """A node is gone."""
+        """Stop tracking a node."""
         zone = self._zones.pop(name, None)
         if zone is not None:
             self._nodes[zone].discard(name)
             self._lost[zone].discard(name)
-            self._turns.pop(name, None)
+            self._eviction_times.pop(name, None)
 
     def turn(self, name: str, now: float) -> float:
-        """In how many seconds the pods of a lost node may be replaced; infinity: not while so many are lost."""
+        """Return the seconds until evictions from a lost node may start, or infinity while they are paused."""
         zone = self._zones[name]
-        every = self._every(zone)
-        if every == math.inf:
-            self._turns.pop(name, None)
+        interval = self._eviction_interval(zone)
+        if interval == math.inf:
+            self._eviction_times.pop(name, None)
             return math.inf
-        due = self._turns.get(name)
+        due = self._eviction_times.get(name)
         if due is None:
-            due = self._turns[name] = max(now, self._next.get(zone, -math.inf))
-            self._next[zone] = due + every
+            due = self._eviction_times[name] = max(now, self._next_slot.get(zone, -math.inf))
+            self._next_slot[zone] = due + interval
         return max(0.0, due - now)
 
-    def _every(self, zone: Zone) -> float:
-        """Seconds between two turns in a zone."""
-        if all(len(self._lost[one]) == len(nodes) for one, nodes in self._nodes.items()):
+    def _eviction_interval(self, zone: Zone) -> float:
+        """Return the seconds between evictions from two nodes of a zone."""
+        if all(len(self._lost[other]) == len(nodes) for other, nodes in self._nodes.items()):
             return math.inf
-        lost, there = len(self._lost[zone]), len(self._nodes[zone])
-        if lost == there or lost <= MAX_IGNORED_LOST_NODES or lost < UNHEALTHY_ZONE_THRESHOLD * there:
+        lost, total = len(self._lost[zone]), len(self._nodes[zone])
+        if lost == total or lost <= MAX_IGNORED_LOST_NODES or lost < UNHEALTHY_ZONE_THRESHOLD * total:
             return EVICTION_INTERVAL_S
-        return SLOW_EVICTION_INTERVAL_S if there > LARGE_ZONE_SIZE else math.inf
+        return SLOW_EVICTION_INTERVAL_S if total > LARGE_ZONE_SIZE else math.inf

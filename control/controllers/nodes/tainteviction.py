@@ -1,15 +1,14 @@
-"""Which pods leave a node for its NoExecute taints, and when. Pure.
+"""Decides when NoExecute taints evict a pod. Pure functions.
 
-A pod leaves when it no longer tolerates one of them. From a node that is heard from it leaves gracefully, and its
-object goes when the agent has stopped it. Nobody knows what a lost node still runs, so it depends on the pod:
+A pod is evicted when it no longer tolerates a taint. On a reachable node, it terminates gracefully, and its object is
+removed when the agent has stopped it. A lost node may still be running its pods, so these rules apply there:
 
-- One that its controller replaces is deleted with its own grace: the replacement starts elsewhere at once, and what is
-  deleted stays as Terminating until the node is back and has stopped it. Both may run for a while, which does such pods
-  no harm.
-- One that must never run twice (of a StatefulSet, or with a volume that one node at a time may use) is left alone, and
-  so is one that nobody would replace. They run on, or again, when the node is back. A person who knows better deletes
-  the pod with force or taints the node `node.kubernetes.io/out-of-service`.
-- One that asks to be fenced by lease (`steersman_common.annotations`) was stopped by its node: see `fence_over`.
+- A pod that a controller replaces is deleted with its grace period. The replacement starts at once, and the old pod
+  stays Terminating until the node returns and stops it. Both may run for a while, which is harmless for such pods.
+- A pod that must never run twice is not evicted: a StatefulSet's pod, or one with a volume that only one node may use.
+  Neither is a pod without a controller. These pods continue or restart when the node returns. An administrator can
+  force-delete them, or add the taint `node.kubernetes.io/out-of-service`.
+- A pod that opts in to lease fencing by annotation is stopped by its own node. See `fence_over`.
 """
 
 from __future__ import annotations
@@ -39,34 +38,34 @@ def stays_on_a_lost_node(pod: Pod, *, exclusive: bool) -> bool:
 
 
 def fence_over(pod: Pod, grace_s: float) -> float:
-    """After how many seconds of silence a pod's node has stopped it for sure; infinity: it never does.
+    """Return the seconds of silence after which a node has certainly stopped a pod. Infinite without lease fencing.
 
-    The agent stops a pod that asks for it when the lease since its last acknowledged heartbeat and the pod's
-    tolerationSeconds have passed. `grace_s` is the lease and a margin, so the pod was stopped at least a margin before.
-    Unsafe if an agent's clock runs slower than ours by more than margin / (lease + toleration).
+    The agent stops a fenced pod when the lease and the pod's tolerationSeconds have passed since the last acknowledged
+    heartbeat. `grace_s` is the lease plus a margin, so the pod stops at least that margin earlier. This is unsafe if
+    the agent's clock runs slower than the leader's by more than margin / (lease + toleration).
     """
     return grace_s + tolerated(pod) if fenced_by_lease(pod) else math.inf
 
 
 def tolerated(pod: Pod) -> float:
-    """Seconds that a pod stays on a lost node; infinity: forever."""
+    """Return the seconds for which a pod tolerates a lost node, or infinity if there is no limit."""
     zero = dt.datetime.min.replace(tzinfo=dt.UTC)
-    leave = eviction_time(pod.spec.tolerations, (LOST,), zero)
-    return (leave - zero).total_seconds() if leave is not None else math.inf
+    evict_at = eviction_time(pod.spec.tolerations, (LOST,), zero)
+    return (evict_at - zero).total_seconds() if evict_at is not None else math.inf
 
 
 def evict(pods: Iterable[Pod], taints: Sequence[Taint], node: str, now: dt.datetime, plan: Plan) -> None:
-    """Delete the pods that no longer tolerate the taints, with the grace that they ask for."""
-    executing = [taint for taint in taints if taint.effect == NO_EXECUTE]
-    if not executing:
+    """Gracefully delete the pods that no longer tolerate the taints."""
+    no_execute = [taint for taint in taints if taint.effect == NO_EXECUTE]
+    if not no_execute:
         return
     evicted = 0
     for pod in sorted(pods, key=lambda p: p.key):
-        at = None if pod.deleting else eviction_time(pod.spec.tolerations, executing, now)
-        if at is None:
+        evict_at = None if pod.deleting else eviction_time(pod.spec.tolerations, no_execute, now)
+        if evict_at is None:
             continue
-        if at > now:
-            plan.again((at - now).total_seconds())
+        if evict_at > now:
+            plan.again((evict_at - now).total_seconds())
             continue
         if evicted == PER_ROUND:
             plan.again(0.0)
@@ -91,17 +90,17 @@ def remove(pod: Pod, plan: Plan, reason: str) -> None:
 def out_of_service(pod: Pod, taints: Iterable[Taint]) -> bool:
     """Whether an administrator has marked the pod's node out of service: nothing runs there any more."""
     out_of_service = [taint for taint in taints if taint.key == OUT_OF_SERVICE and taint.effect == NO_EXECUTE]
-    return any(not any(tolerates(one, taint) for one in pod.spec.tolerations) for taint in out_of_service)
+    return any(not any(tolerates(toleration, taint) for toleration in pod.spec.tolerations) for taint in out_of_service)
 
 
 def _deletion(pod: Pod, grace: int | None = None) -> Delete:
-    about = ObjectReference(api_version="v1", kind="Pod", namespace=pod.namespace, name=pod.name, uid=pod.uid)
-    event = RecordEvent(about, NORMAL, "TaintManagerEviction", f"Marking for deletion Pod {pod.key}")
+    pod_ref = ObjectReference(api_version="v1", kind="Pod", namespace=pod.namespace, name=pod.name, uid=pod.uid)
+    event = RecordEvent(pod_ref, NORMAL, "TaintManagerEviction", f"Marking for deletion Pod {pod.key}")
     return Delete(Pod, pod.name, pod.namespace, uid=pod.uid, grace=grace, done=event)
 
 
 def with_condition(pod: Pod, condition: Condition, event: RecordEvent | None = None) -> Patch:
-    """Set one condition of a pod; `event` is recorded when that is done."""
+    """Return a patch that sets a pod's condition, and records `event` on success."""
     change = {"status": {"conditions": [condition.to_dict()]}}
     return Patch(
         Pod, pod.name, change, pod.namespace, format="strategic", subresource="status", uid=pod.uid, done=event

@@ -1,9 +1,9 @@
 """Creates and deletes VolumeAttachments, so that CSI volumes are attached only to the nodes whose pods use them.
 
-A volume is detached when no pod on its node needs it and the node reports that it is no longer in use. Nobody knows
-what an unreachable node has mounted: its volumes stay attached until an administrator marks it out of service, or, if
-the pods were deleted by hand, for another six minutes. A volume that one node at a time may use goes to the next one
-only when it is detached from the last. Source: Kubernetes' attach/detach controller.
+A volume is detached when no pod on the node needs it, and the node reports that it is no longer in use. The mounts of an
+unreachable node are unknown. Its volumes stay attached until an administrator marks it out of service, or until six
+minutes after its pods were force-deleted. A volume that only one node may use is detached from the old node before it is
+attached to the new one. Source: Kubernetes' attach/detach controller.
 """
 
 from __future__ import annotations
@@ -32,9 +32,7 @@ from steersman.types.storage import (
 from steersman_common.csivolumes import attachment_name, name_on_node
 
 NAME: Final = "attachdetach-controller"
-FORCE_S: Final = (
-    360.0  # after which a volume that nobody needs is detached from a node that is not Ready, mounted or not
-)
+FORCE_S: Final = 360.0  # after this time, an unneeded volume is detached from an unready node even if it is mounted
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +40,12 @@ class View:
     """A PersistentVolume and where it is attached.
 
     Attributes:
-        driver: None: it has no CSIDriver, which means that its volumes are attached.
-        pods: those that use it, by node.
-        attachments: by node, those that were made here. Those that users made are left alone.
-        nodes: read live, for each attachment that no pod needs.
-        idle: since when no pod has needed an attachment, by node.
-        news: attachments whose driver has reported something new.
+        driver: None if there is no CSIDriver object. The volume then requires attaching.
+        pods: the pods that use the volume, by node.
+        attachments: the attachments that this controller created, by node. Users' attachments are left alone.
+        nodes: the nodes of unneeded attachments, read from the API instead of the cache.
+        idle: when each attachment became unneeded, by node.
+        status_changed: the nodes whose attachment has a new status from the driver.
     """
 
     volume: PersistentVolume
@@ -56,16 +54,16 @@ class View:
     attachments: Mapping[str, VolumeAttachment] = field(default_factory=dict)
     nodes: Mapping[str, Node] = field(default_factory=dict)
     idle: Mapping[str, dt.datetime] = field(default_factory=dict)
-    news: frozenset[str] = frozenset()
+    status_changed: frozenset[str] = frozenset()
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
     """Attach a volume where it is needed, detach it where it is not."""
     plan = Plan()
     for node, attachment in view.attachments.items():
-        if node in view.news:
+        if node in view.status_changed:
             _record_outcome(view, attachment, plan)
-        if node not in view.pods and not attachment.deleting and _may_go(view, node, now, plan):
+        if node not in view.pods and not attachment.deleting and _may_detach(view, node, now, plan):
             plan.add(
                 Delete(VolumeAttachment, attachment.name, uid=attachment.uid),
                 f"no pod on {node} needs {attachment.spec.source.persistent_volume_name}",
@@ -79,25 +77,27 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             break
         plan.add(Create(_attachment(volume, volume.spec.csi, node)), f"pods on {node} need {volume.name}")
         if SHARED_MODES.isdisjoint(volume.spec.access_modes):
-            break  # the others wait for this one
+            break  # only one node may attach it
     return plan.result()
 
 
-def _may_go(view: View, node: str, now: dt.datetime, plan: Plan) -> bool:
+def _may_detach(view: View, node_name: str, now: dt.datetime, plan: Plan) -> bool:
     """Whether a volume that no pod needs can be detached from a node."""
-    found, source = view.nodes.get(node), view.volume.spec.csi
+    node, source = view.nodes.get(node_name), view.volume.spec.csi
     assert source is not None
-    mounted = name_on_node(source.driver, source.volume_handle)
-    if found is not None and mounted not in found.status.volumes_in_use:
+    volume_name = name_on_node(source.driver, source.volume_handle)
+    if node is not None and volume_name not in node.status.volumes_in_use:
         return True
-    if found is not None and any(taint.key == OUT_OF_SERVICE for taint in found.spec.taints):
+    if node is not None and any(taint.key == OUT_OF_SERVICE for taint in node.spec.taints):
         return True
-    if found is not None and any(one.type == "Ready" and one.status == "True" for one in found.status.conditions):
+    if node is not None and any(
+        condition.type == "Ready" and condition.status == "True" for condition in node.status.conditions
+    ):
         return False
-    left = FORCE_S - (now - view.idle.get(node, now)).total_seconds()
-    if left > 0:
-        plan.again(left)
-    return left <= 0
+    remaining_s = FORCE_S - (now - view.idle.get(node_name, now)).total_seconds()
+    if remaining_s > 0:
+        plan.again(remaining_s)
+    return remaining_s <= 0
 
 
 def _attachment(volume: PersistentVolume, source: CSIVolumeSource, node: str) -> dict[str, Any]:
@@ -124,26 +124,26 @@ def _record_outcome(view: View, attachment: VolumeAttachment, plan: Plan) -> Non
 def _record_conflict(view: View, volume: PersistentVolume, node: str, plan: Plan) -> None:
     """Record an event on pods whose volume is still attached to another node, naming what holds it."""
     users = sorted(pod.name for other in view.attachments for pod in view.pods.get(other, ()))
-    why = (
+    reason = (
         f"Volume is already used by pod(s) {', '.join(users)}"
         if users
         else "Volume is already exclusively attached to one node and can't be attached to another"
     )
     for pod in view.pods[node]:
-        text = f'Multi-Attach error for volume "{volume.name}" {why}'
+        text = f'Multi-Attach error for volume "{volume.name}" {reason}'
         plan.add(RecordEvent(reference(pod), WARNING, "FailedAttachVolume", text))
 
 
 def _claims(pod: Pod) -> Iterable[str]:
-    """The claims that a pod on a node uses: an index."""
+    """Index a scheduled, unfinished pod by its claims."""
     claims = claims_of(pod) if pod.spec.node_name else ()
     if not claims or pod.finished:
         return ()
-    return [f"{pod.namespace}/{one.name}" for one in claims]
+    return [f"{pod.namespace}/{claim.name}" for claim in claims]
 
 
 class AttachDetachController(Controller[str, View]):
-    """Looks at a PersistentVolume when it, its pods, its attachments or their nodes change."""
+    """Reconciles a PersistentVolume when it, its pods, its attachments or their nodes change."""
 
     name = NAME
     reconcile = staticmethod(reconcile)
@@ -158,11 +158,11 @@ class AttachDetachController(Controller[str, View]):
         self._nodes = context.cache(Node)
         self._attachments = context.cache(
             VolumeAttachment,
-            volume=lambda one: (one.spec.source.persistent_volume_name,),
-            node=lambda one: (one.spec.node_name,),
+            volume=lambda attachment: (attachment.spec.source.persistent_volume_name,),
+            node=lambda attachment: (attachment.spec.node_name,),
         )
         self._idle: dict[str, dt.datetime] = {}  # by the attachment's uid
-        self._reported: dict[str, tuple[bool, str]] = {}  # likewise: whether it is attached, or why not
+        self._reported: dict[str, tuple[bool, str]] = {}  # by UID: the last reported (attached, error)
 
     def watch(self, enqueue: Enqueue) -> None:
         def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
@@ -192,7 +192,7 @@ class AttachDetachController(Controller[str, View]):
             enqueue(attachment.spec.source.persistent_volume_name, self._attachments.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
-            if old is None or new is None or _facts(old) != _facts(new):
+            if old is None or new is None or _detach_fields(old) != _detach_fields(new):
                 node = new or old
                 assert node is not None
                 for attachment in self._attachments.by_index("node", node.name):
@@ -218,11 +218,11 @@ class AttachDetachController(Controller[str, View]):
         if volume is None or source is None:
             return None
         attachments = {
-            one.spec.node_name: one
-            for one in self._attachments.by_index("volume", key)
-            if one.name == attachment_name(source.driver, source.volume_handle, one.spec.node_name)
+            attachment.spec.node_name: attachment
+            for attachment in self._attachments.by_index("volume", key)
+            if attachment.name == attachment_name(source.driver, source.volume_handle, attachment.spec.node_name)
         }
-        pods = self._users(volume)
+        pods = self._pods_by_node(volume)
         idle: dict[str, dt.datetime] = {}
         nodes: dict[str, Node] = {}
         for name, attachment in attachments.items():
@@ -230,24 +230,30 @@ class AttachDetachController(Controller[str, View]):
                 self._idle.pop(attachment.uid, None)
                 continue
             idle[name] = self._idle.setdefault(attachment.uid, self._clock.now())
-            node = await self._newest(name)
+            node = await self._read_node(name)
             if node is not None:
                 nodes[name] = node
         return View(
-            volume, self._drivers.get("", source.driver), pods, attachments, nodes, idle, self._news(attachments)
+            volume,
+            self._drivers.get("", source.driver),
+            pods,
+            attachments,
+            nodes,
+            idle,
+            self._changed_statuses(attachments),
         )
 
-    def _users(self, volume: PersistentVolume) -> dict[str, tuple[Pod, ...]]:
-        held = volume.spec.claim_ref
-        claim = self._claims.get(held.namespace, held.name) if held is not None else None
-        if held is None or claim is None or claim.uid != held.uid or claim.spec.volume_name != volume.name:
+    def _pods_by_node(self, volume: PersistentVolume) -> dict[str, tuple[Pod, ...]]:
+        claim_ref = volume.spec.claim_ref
+        claim = self._claims.get(claim_ref.namespace, claim_ref.name) if claim_ref is not None else None
+        if claim_ref is None or claim is None or claim.uid != claim_ref.uid or claim.spec.volume_name != volume.name:
             return {}
-        found: dict[str, tuple[Pod, ...]] = {}
+        by_node: dict[str, tuple[Pod, ...]] = {}
         for pod in self._pods.by_index("claims_on_nodes", claim.key):
-            found[pod.spec.node_name] = (*found.get(pod.spec.node_name, ()), pod)
-        return found
+            by_node[pod.spec.node_name] = (*by_node.get(pod.spec.node_name, ()), pod)
+        return by_node
 
-    async def _newest(self, name: str) -> Node | None:
+    async def _read_node(self, name: str) -> Node | None:
         """Read a node live, not from a cache: data safety depends on what it has mounted."""
         try:
             return await self._client.get(Node, name)
@@ -256,18 +262,18 @@ class AttachDetachController(Controller[str, View]):
                 raise
             return None
 
-    def _news(self, attachments: Mapping[str, VolumeAttachment]) -> frozenset[str]:
-        found = set()
+    def _changed_statuses(self, attachments: Mapping[str, VolumeAttachment]) -> frozenset[str]:
+        nodes = set()
         for node, attachment in attachments.items():
             error = attachment.status.attach_error
             state = attachment.status.attached, error.message if error is not None else ""
             if self._reported.get(attachment.uid, (False, "")) != state:
                 self._reported[attachment.uid] = state
-                found.add(node)
-        return frozenset(found)
+                nodes.add(node)
+        return frozenset(nodes)
 
 
-def _facts(node: Node) -> tuple[Any, ...]:
+def _detach_fields(node: Node) -> tuple[Any, ...]:
     """The parts of a node that affect detaching."""
-    ready = tuple(one.status for one in node.status.conditions if one.type == "Ready")
+    ready = tuple(condition.status for condition in node.status.conditions if condition.type == "Ready")
     return node.status.volumes_in_use, ready, tuple(taint.key for taint in node.spec.taints)

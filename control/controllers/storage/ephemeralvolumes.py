@@ -1,4 +1,4 @@
-"""Generic ephemeral volumes: a claim for each, made from the template in its pod and owned by the pod, so that it goes with it.
+"""Creates the claims of generic ephemeral volumes. The pod owns each claim, so both are deleted together.
 
 Source: Kubernetes' ephemeral volume controller.
 """
@@ -23,14 +23,14 @@ NAME: Final = "ephemeral-volume-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A pod, and the names of those of its claims that exist."""
+    """A pod, and the names of its ephemeral claims that already exist."""
 
     pod: Pod
     present: frozenset[str] = frozenset()
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Make the claims that are missing."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Create each missing claim from its template."""
     plan, pod = Plan(), view.pod
     if pod.deleting or pod.finished:
         return plan.result()
@@ -54,7 +54,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 
 class EphemeralVolumeController(Controller[NamespacedName, View]):
-    """Looks at pods with such volumes when they or their claims change."""
+    """Reconciles a pod with ephemeral volumes when it is created, or when one of its claims is deleted."""
 
     name = NAME
     reconcile = staticmethod(reconcile)

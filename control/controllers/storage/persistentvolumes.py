@@ -1,17 +1,19 @@
 """Binds claims to PersistentVolumes, and protects both from deletion while they are in use.
 
-A claim takes the volume that names it (claimRef), else the smallest free one that has its class, modes, labels and
-size. The volume's claimRef is written first, conditional on the revision that was seen, and is authoritative; what the
-claim says follows from it, so a stop in between leaves nothing half bound. A claim of a class that waits for its first
-consumer gets its volume when the scheduler, or the pod's author, has chosen the node. A claim that no volume fits is
-handed to the class's provisioner (`provisioning`); a claim without a class gets the default one, if there is one by
-now.
+A claim binds to the volume whose claimRef names it, or else to the smallest free volume that matches its class, access
+modes, selector and size. The volume's claimRef is authoritative. It is written first, conditional on the observed
+resourceVersion, and the claim is then updated to match. An interrupted binding therefore completes later.
 
-A volume whose claim is gone is Released. One that was made here is then deleted, if its reclaim policy says so, and
-goes when it is in the `trash`, or its node has deleted the directory.
-Drivers' volumes are left to the drivers, and all others are kept.
-Finalizers hold a bound volume, and a claim that a pod uses, until that is over. Source: Kubernetes' persistent volume
-and protection controllers.
+With WaitForFirstConsumer, binding waits until the scheduler or the pod's `nodeName` has selected a node. If no volume
+matches, the claim goes to its class's provisioner (`provisioning`). A claim without a class gets the default class as
+soon as one exists.
+
+A volume becomes Released when its claim is deleted. A volume of the built-in provisioner is then deleted if its reclaim
+policy is Delete. Its object is removed once the data is in the `trash`, or the node has deleted the directory. Drivers
+reclaim their own volumes, and all other volumes are kept.
+
+Finalizers protect a bound volume, and a claim that a pod uses. Source: Kubernetes' persistent volume and protection
+controllers.
 """
 
 from __future__ import annotations
@@ -49,31 +51,35 @@ from steersman_common.references import claim_names
 from steersman_common.trash import CLASS_PERIOD, NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TrashedVolume, period_of
 
 NAME: Final = "persistentvolume-binder"
-VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"  # given by the API when the object is made
+VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"  # the API adds it on creation
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
-BOUND_BY: Final = "pv.kubernetes.io/bound-by-controller"  # annotation: the binding was our choice
+BOUND_BY: Final = "pv.kubernetes.io/bound-by-controller"  # annotation: the controller chose the volume
 COMPLETED: Final = "pv.kubernetes.io/bind-completed"  # annotation of a claim that has its volume
 OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation: a claim's class, before 1.6
-DEFAULT: Final = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
+DEFAULT_CLASS_ANNOTATIONS: Final = (
+    "storageclass.kubernetes.io/is-default-class",
+    "storageclass.beta.kubernetes.io/is-default-class",
+)
 
 Key = tuple[str, str]  # namespace, name of a claim; "" and the name of a volume
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A claim or a volume, and what it may belong to.
+    """A claim or a volume, with its related objects.
 
     Attributes:
-        claim, volume: the one to decide about, and the other one, if it has one.
-        volumes: all of them, where a claim has none yet.
-        storage_class: of the volume, or of a claim that has no volume yet.
-        waits: whether that class waits for a pod, which has got no node yet.
-        placed: the node of a pod that names the claim and was put there without the scheduler.
-        default_class: the one that a claim without any gets.
-        original: the volume of the claim that this one is to copy.
-        node: where the claim's pod goes, or where the volume is.
-        used: whether pods use the claim; looked up only when it is being deleted.
-        namespace_uid: of the claim's namespace, if the volume does not record it yet.
+        claim, volume: the reconciled object, and its counterpart if it has one.
+        volumes: all volumes. Set only for an unbound claim.
+        storage_class: the class of the volume, or of an unbound claim.
+        waits: whether the claim waits for its first consumer, and no node is selected yet.
+        node: the claim's selected node, or the volume's node.
+        used: whether pods use the claim. Set only while it is being deleted.
+        of_claim: whether the claim is reconciled, and not the volume.
+        placed: the node of a pod that uses the claim and bypassed the scheduler.
+        default_class: the name of the default StorageClass.
+        original: the source volume, if the claim is a clone.
+        namespace_uid: the UID of the claim's namespace, if the volume does not record it yet.
         disposal: set if the volume is being deleted and goes to the trash.
     """
 
@@ -93,40 +99,40 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Bring one claim or one volume a step further."""
+    """Take the next step in binding, expanding or releasing a claim or a volume."""
     plan = Plan()
     if view.of_claim:
         assert view.claim is not None
-        _claim(view, view.claim, now, plan)
+        _reconcile_claim(view, view.claim, now, plan)
     else:
         assert view.volume is not None
-        _volume(view.volume, view, now, plan)
+        _reconcile_volume(view.volume, view, now, plan)
     return plan.result()
 
 
 # --- claims ---------------------------------------------------------------------------------------------------------
 
 
-def _claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, plan: Plan) -> None:
+def _reconcile_claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, plan: Plan) -> None:
     if claim.deleting:
         if not view.used and CLAIM_FINALIZER in claim.metadata.finalizers:
             plan.add(_remove_finalizer(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
     elif claim.spec.volume_name:
         _sync_claim(claim, view, now, plan)
     else:
-        _find(view, claim, plan)
+        _find_volume(view, claim, plan)
 
 
 def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan: Plan) -> None:
-    """Record the claim's volume in the claim."""
+    """Complete the binding of a claim that names a volume, and keep its status and size up to date."""
     volume = view.volume
     if volume is None:
         if claim.status.phase == "Bound":
-            plan.add(_phase(claim, "Lost"), f"volume {claim.spec.volume_name} of {claim.key} no longer exists")
+            plan.add(_claim_phase(claim, "Lost"), f"volume {claim.spec.volume_name} of {claim.key} no longer exists")
             text = "Bound claim has lost its PersistentVolume. Any data on the volume is lost!"
             plan.add(RecordEvent(reference(claim), WARNING, "ClaimLost", text))
-    elif _is_of(volume, claim):
-        if not _has(volume, claim):
+    elif _is_available_to(volume, claim):
+        if not _is_bound_to(volume, claim):
             plan.add(_bind(volume, claim, chosen=False), f"{claim.key} requests the volume {volume.name}")
         elif claim.status.phase != "Bound":
             status = {
@@ -140,13 +146,13 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
         elif is_local(volume) and requested_size(claim) <= size(volume):
             sync_status(claim, volume, view.node, now, plan)
         else:
-            _grow(claim, volume, plan)
+            _expand(claim, volume, plan)
     elif claim.status.phase == "Bound":
-        plan.add(_phase(claim, "Lost"), f"volume {volume.name} of {claim.key} is bound to another claim")
+        plan.add(_claim_phase(claim, "Lost"), f"volume {volume.name} of {claim.key} is bound to another claim")
 
 
-def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
-    """Give a claim the size that it now requests. The node of a local volume grows it, and reports when it has."""
+def _expand(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
+    """Expand a claim to its requested size. A local volume's node resizes it, and then reports the new size."""
     if requested_size(claim) > size(volume) and is_local(volume):
         capacity = {"storage": claim.spec.resources.requests["storage"]}
         plan.add(
@@ -162,10 +168,12 @@ def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) ->
         plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
 
 
-def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
-    """Choose a volume, or take the one that was chosen."""
-    mine = [volume for volume in view.volumes if volume.spec.claim_ref is not None and _is_of(volume, claim)]
-    chosen = next((volume for volume in mine if _has(volume, claim)), None)
+def _find_volume(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
+    """Bind a claim without a volumeName to a reserved or free volume, or else have one provisioned."""
+    reserved = [
+        volume for volume in view.volumes if volume.spec.claim_ref is not None and _is_available_to(volume, claim)
+    ]
+    chosen = next((volume for volume in reserved if _is_bound_to(volume, claim)), None)
     if chosen is not None and not is_copied(chosen, view.node):
         plan.reasons.append(f"{chosen.name} is still being copied")
         return
@@ -179,9 +187,13 @@ def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
             f"{chosen.name} is bound to {claim.key}",
         )
         return
-    fitting = [volume for volume in mine if not unfit(volume, claim)]
-    made = view.waits or claim.spec.data_source is not None
-    free = () if made else (v for v in view.volumes if v.spec.claim_ref is None and _suits(v, claim, view.node))
+    fitting = [volume for volume in reserved if not unfit(volume, claim)]
+    skip_free_volumes = view.waits or claim.spec.data_source is not None
+    free = (
+        ()
+        if skip_free_volumes
+        else (v for v in view.volumes if v.spec.claim_ref is None and _matches(v, claim, view.node))
+    )
     best = min([*fitting] or [*free], key=size, default=None)
     if best is not None:
         plan.add(
@@ -209,28 +221,28 @@ def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
 
 
 def _may_get_class(claim: PersistentVolumeClaim) -> bool:
-    """Whether a claim has no class because there was no default one. An empty name asks for none."""
+    """Return whether a claim's class is unset. An empty name explicitly requests no class."""
     return claim.spec.class_name is None and OLD_CLASS not in claim.metadata.annotations
 
 
-def _suits(volume: PersistentVolume, claim: PersistentVolumeClaim, node: Node | None) -> bool:
-    """Whether a volume is for a claim, and can be used on the node that was chosen, if one was."""
+def _matches(volume: PersistentVolume, claim: PersistentVolumeClaim, node: Node | None) -> bool:
+    """Return whether a volume satisfies a claim, and is usable on the selected node, if any."""
     affinity = volume.spec.node_affinity
     required = affinity.required if affinity is not None else None
     return not unfit(volume, claim) and (node is None or required is None or selects(required, node))
 
 
-def _is_of(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Whether a volume is bound to this claim, or may be."""
-    held = volume.spec.claim_ref
-    return held is None or (
-        (held.namespace, held.name) == (claim.namespace, claim.name) and held.uid in ("", claim.uid)
+def _is_available_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Return whether a volume is unclaimed, or is reserved for or bound to this claim."""
+    claim_ref = volume.spec.claim_ref
+    return claim_ref is None or (
+        (claim_ref.namespace, claim_ref.name) == (claim.namespace, claim.name) and claim_ref.uid in ("", claim.uid)
     )
 
 
-def _has(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    held = volume.spec.claim_ref
-    return held is not None and held.uid == claim.uid
+def _is_bound_to(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    claim_ref = volume.spec.claim_ref
+    return claim_ref is not None and claim_ref.uid == claim.uid
 
 
 def _bind(volume: PersistentVolume, claim: PersistentVolumeClaim, *, chosen: bool) -> Patch:
@@ -243,11 +255,11 @@ def _bind(volume: PersistentVolume, claim: PersistentVolumeClaim, *, chosen: boo
 # --- volumes --------------------------------------------------------------------------------------------------------
 
 
-def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> None:
-    held, claim = volume.spec.claim_ref, view.claim
-    if held is None or not held.uid:
+def _reconcile_volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> None:
+    claim_ref, claim = volume.spec.claim_ref, view.claim
+    if claim_ref is None or not claim_ref.uid:
         phase = "Available"
-    elif claim is None or claim.uid != held.uid:
+    elif claim is None or claim.uid != claim_ref.uid:
         phase = "Failed" if _needs_manual_reclaim(volume) else "Released"
     else:
         phase = "Bound" if claim.spec.volume_name == volume.name else volume.status.phase or "Available"
@@ -277,7 +289,7 @@ def _record_for_trash(volume: PersistentVolume, view: View, plan: Plan) -> None:
 
 
 def _needs_manual_reclaim(volume: PersistentVolume) -> bool:
-    """Whether a volume is to be recycled or deleted, and is neither ours nor a driver's."""
+    """Return whether a volume should be recycled or deleted, but has no provisioner or driver to do it."""
     driver = volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations
     return volume.spec.persistent_volume_reclaim_policy != "Retain" and not driver
 
@@ -296,18 +308,18 @@ def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Pla
     plan.add(change, f"{volume.name} is {phase}")
 
 
-def _phase(claim: PersistentVolumeClaim, phase: str) -> UpdateStatus:
+def _claim_phase(claim: PersistentVolumeClaim, phase: str) -> UpdateStatus:
     return UpdateStatus(PersistentVolumeClaim, claim.name, {"phase": phase}, claim.namespace, uid=claim.uid)
 
 
 def _remove_finalizer(obj: PersistentVolume | PersistentVolumeClaim, finalizer: str) -> Patch:
-    kept = [name for name in obj.metadata.finalizers if name != finalizer]
-    patch = {"metadata": {"finalizers": kept}}
+    remaining = [name for name in obj.metadata.finalizers if name != finalizer]
+    patch = {"metadata": {"finalizers": remaining}}
     return Patch(type(obj), obj.name, patch, obj.namespace, uid=obj.uid, revision=obj.metadata.resource_version)
 
 
 class PersistentVolumeController(Controller[Key, View]):
-    """Looks at a claim and its volume when either changes; at pending claims when a volume does."""
+    """Reconciles a claim and its volume when either changes, and pending claims when any volume changes."""
 
     name = NAME
     reconcile = staticmethod(reconcile)
@@ -321,7 +333,7 @@ class PersistentVolumeController(Controller[Key, View]):
         self._nodes = context.cache(Node)
         self._namespaces = context.cache(Namespace)
         self._trash = context.cache(TrashedVolume)
-        self._placed: dict[Key, str] = {}  # by claim: the node of a pod that names it
+        self._pod_nodes: dict[Key, str] = {}  # by claim: the node of a pod that names it
 
     def watch(self, enqueue: Enqueue) -> None:
         def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
@@ -344,8 +356,10 @@ class PersistentVolumeController(Controller[Key, View]):
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             pod = new or old
             assert pod is not None
-            for one in claims_of(pod):
-                self._place((pod.namespace, one.name), pod if new is not None and not pod.finished else None, enqueue)
+            for pod_claim in claims_of(pod):
+                self._record_pod_node(
+                    (pod.namespace, pod_claim.name), pod if new is not None and not pod.finished else None, enqueue
+                )
             if new is None or new.finished:
                 for claim in self._claims.list(pod.namespace):
                     if claim.deleting:
@@ -382,14 +396,15 @@ class PersistentVolumeController(Controller[Key, View]):
         self._volumes.subscribe(volume_changed)
         self._pods.subscribe(pod_changed)
 
-    def _place(self, claim: Key, pod: Pod | None, enqueue: Enqueue) -> None:
-        """Note where a claim is used; None: no longer. For pods that the scheduler placed, the claims have their
-        volumes by then.
+    def _record_pod_node(self, claim: Key, pod: Pod | None, enqueue: Enqueue) -> None:
+        """Record the node of a pod that uses a claim, or forget it if `pod` is None.
+
+        This matters only for pods that bypass the scheduler. Other pods get a node after their claims are bound.
         """
         if pod is None:
-            self._placed.pop(claim, None)
-        elif pod.spec.node_name and self._placed.get(claim) != pod.spec.node_name:
-            self._placed[claim] = pod.spec.node_name
+            self._pod_nodes.pop(claim, None)
+        elif pod.spec.node_name and self._pod_nodes.get(claim) != pod.spec.node_name:
+            self._pod_nodes[claim] = pod.spec.node_name
             enqueue(claim, self._pods.change_revision)
 
     async def observe(self, key: Key, failure: Failure | None) -> View | None:  # noqa: ARG002
@@ -398,11 +413,11 @@ class PersistentVolumeController(Controller[Key, View]):
             volume = self._volumes.get("", name)
             if volume is None:
                 return None
-            held = volume.spec.claim_ref
-            claim = self._claims.get(held.namespace, held.name) if held is not None else None
-            if held is not None and held.uid and (claim is None or claim.uid != held.uid):
-                # Data safety depends on it, so a stale cache will not do.
-                claim = await self._newest_claim(held.namespace, held.name)
+            claim_ref = volume.spec.claim_ref
+            claim = self._claims.get(claim_ref.namespace, claim_ref.name) if claim_ref is not None else None
+            if claim_ref is not None and claim_ref.uid and (claim is None or claim.uid != claim_ref.uid):
+                # Read from the API, because a stale cache could make the controller release a volume that is in use.
+                claim = await self._read_claim(claim_ref.namespace, claim_ref.name)
             return View(
                 claim,
                 volume,
@@ -418,26 +433,26 @@ class PersistentVolumeController(Controller[Key, View]):
         if claim.spec.volume_name:
             volume = self._volumes.get("", claim.spec.volume_name)
             node = self._nodes.get("", node_of(volume)) if volume is not None else None
-            return View(claim, volume, node=node, used=await self._used(claim))
-        found = self._classes.get("", claim.spec.storage_class_name) if claim.spec.storage_class_name else None
-        selected, original = claim.metadata.annotations.get(SELECTED_NODE, ""), self._original(claim)
+            return View(claim, volume, node=node, used=await self._is_in_use(claim))
+        storage_class = self._classes.get("", claim.spec.storage_class_name) if claim.spec.storage_class_name else None
+        selected, original = claim.metadata.annotations.get(SELECTED_NODE, ""), self._clone_source(claim)
         if original is not None:
             selected = node_of(original)
         return View(
             claim,
             None,
             tuple(self._volumes.list()),
-            found,
-            waits=found is not None and not selected and waits(claim, found),
+            storage_class,
+            waits=storage_class is not None and not selected and waits(claim, storage_class),
             node=self._nodes.get("", selected) if selected else None,
-            used=await self._used(claim),
-            placed=self._placed.get(key, ""),
+            used=await self._is_in_use(claim),
+            placed=self._pod_nodes.get(key, ""),
             default_class=self._default_class(),
             original=original,
         )
 
     async def _unrecorded_namespace(self, volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
-        if claim is None or not is_local(volume) or not _has(volume, claim):
+        if claim is None or not is_local(volume) or not _is_bound_to(volume, claim):
             return ""
         namespace = self._namespaces.get("", claim.namespace)
         if namespace is not None and namespace.uid == volume.metadata.annotations.get(NAMESPACE_UID):
@@ -453,23 +468,31 @@ class PersistentVolumeController(Controller[Key, View]):
         document = await self._client.get(PersistentVolume.PLURAL, volume.name)
         return Disposal(document, period_s, self._trash.get("", volume.name))
 
-    def _original(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
-        """The volume of the claim that this one names as its source, if it has one."""
+    def _clone_source(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
+        """Return the volume of the claim that `dataSource` names, if any."""
         source = claim.spec.data_source
         if source is None or source.kind != claim.KIND:
             return None
-        copied = self._claims.get(claim.namespace, source.name)
+        source_claim = self._claims.get(claim.namespace, source.name)
         return (
-            self._volumes.get("", copied.spec.volume_name) if copied is not None and copied.spec.volume_name else None
+            self._volumes.get("", source_claim.spec.volume_name)
+            if source_claim is not None and source_claim.spec.volume_name
+            else None
         )
 
     def _default_class(self) -> str:
         """The newest class that is marked as the default; "" without any."""
-        found = [one for one in self._classes.list() if "true" in map(one.metadata.annotations.get, DEFAULT)]
-        newest = max((one.metadata.creation_timestamp for one in found), default="")
-        return min((one.name for one in found if one.metadata.creation_timestamp == newest), default="")
+        defaults = [
+            candidate
+            for candidate in self._classes.list()
+            if "true" in map(candidate.metadata.annotations.get, DEFAULT_CLASS_ANNOTATIONS)
+        ]
+        newest = max((candidate.metadata.creation_timestamp for candidate in defaults), default="")
+        return min(
+            (candidate.name for candidate in defaults if candidate.metadata.creation_timestamp == newest), default=""
+        )
 
-    async def _newest_claim(self, namespace: str, name: str) -> PersistentVolumeClaim | None:
+    async def _read_claim(self, namespace: str, name: str) -> PersistentVolumeClaim | None:
         try:
             return await self._client.get(PersistentVolumeClaim, name, namespace)
         except ApiError as error:
@@ -477,8 +500,8 @@ class PersistentVolumeController(Controller[Key, View]):
                 raise
             return None
 
-    async def _used(self, claim: PersistentVolumeClaim) -> bool:
-        """Whether a pod that has a node and has not finished names the claim. Read live, since data safety depends on it."""
+    async def _is_in_use(self, claim: PersistentVolumeClaim) -> bool:
+        """Return whether a scheduled, unfinished pod uses a terminating claim. Bypass the cache, to protect data."""
         if not claim.deleting:
             return False
         pods = await self._client.list(core.Pod, claim.namespace)

@@ -1,11 +1,11 @@
 """The provisioner `steersman.io/local`: creates a volume for a claim, as a directory on the node of the claim's pod.
 
-Where the class names a directory that all nodes have mounted (parameter `shared`), the claim gets a directory there,
-and its pods may run anywhere.
+With the StorageClass parameter `shared`, the directory is on a file system that all nodes have mounted, so the claim's
+pods can run on any node.
 
-Nothing is made here but the PersistentVolume; the node's agent makes the directory when a pod first mounts it, and
-deletes it when the volume is to go. A copy of another claim (`dataSource`) is made at once, by the node that has the
-original. Claims of other provisioners get the annotation that asks their provisioner to act.
+This module creates only the PersistentVolume. The node's agent creates the directory when a pod first mounts it, and
+deletes it with the volume. A clone (`dataSource`) is copied immediately, by the node that has the source. Claims of other
+provisioners get the annotation that triggers external provisioning.
 """
 
 from __future__ import annotations
@@ -45,12 +45,13 @@ def provision(
     original: PersistentVolume | None,
     plan: Plan,
 ) -> None:
-    """Have a volume made for a claim that no existing one fits. `node` is where its pod goes, or where the `original`
-    is that it copies.
+    """Provision a volume for a claim that no existing volume matches.
+
+    `node` is the selected node. For a clone, it is the node of the source volume `original`.
     """
     provisioner = storage_class.provisioner
     if provisioner == PROVISIONER:
-        _local(claim, storage_class, node, original, plan)
+        _provision_local(claim, storage_class, node, original, plan)
     elif provisioner == NO_PROVISIONER:
         if SELECTED_NODE in claim.metadata.annotations:
             plan.add(_clear_selected_node(claim), f"no volume on the selected node matches {claim.key}")
@@ -66,15 +67,15 @@ def provision(
         plan.add(RecordEvent(reference(claim), NORMAL, "ExternalProvisioning", text))
 
 
-def _local(
+def _provision_local(
     claim: PersistentVolumeClaim,
     storage_class: StorageClass,
     node: Node | None,
     original: PersistentVolume | None,
     plan: Plan,
 ) -> None:
-    if why := _refusal(claim, storage_class) or _clone_problem(claim, original):
-        text = f'failed to provision volume with StorageClass "{storage_class.name}": {why}'
+    if problem := _local_problem(claim, storage_class) or _clone_problem(claim, original):
+        text = f'failed to provision volume with StorageClass "{storage_class.name}": {problem}'
         plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
     elif node is None:
         plan.add(_clear_selected_node(claim), f"the selected node of {claim.key} no longer exists")
@@ -89,8 +90,8 @@ def _is_shared(storage_class: StorageClass) -> bool:
     return storage_class.parameters.get("shared") == "true"
 
 
-def _refusal(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
-    """Why a claim can't be a directory; "" when it can."""
+def _local_problem(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
+    """Return why a claim cannot get a local volume, or "" if it can."""
     spec = claim.spec
     if SELECTED_NODE not in claim.metadata.annotations and spec.data_source is None:
         return "no node is selected: set volumeBindingMode WaitForFirstConsumer in the StorageClass"
@@ -104,7 +105,7 @@ def _refusal(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
 
 
 def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
-    """Why a claim can't be created as a copy of its data source; "" when it can, or names nothing."""
+    """Return why a claim's data source cannot be cloned, or "" if it can or there is none."""
     source = claim.spec.data_source
     if source is None:
         return ""
@@ -128,33 +129,33 @@ def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | No
 
 def _clear_selected_node(claim: PersistentVolumeClaim) -> Patch:
     """Let the scheduler choose another node."""
-    forget: dict[str, Any] = {"metadata": {"annotations": {SELECTED_NODE: None}}}
-    return Patch(PersistentVolumeClaim, claim.name, forget, claim.namespace, uid=claim.uid)
+    patch: dict[str, Any] = {"metadata": {"annotations": {SELECTED_NODE: None}}}
+    return Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid)
 
 
 def volume_for(
     claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node, original: PersistentVolume | None = None
 ) -> dict[str, Any]:
-    """The volume of a claim, bound to it from the start."""
+    """Build a PersistentVolume that is pre-bound to the claim."""
     name = f"pvc-{claim.uid}"
     hostname = node.metadata.labels.get(HOSTNAME, node.name)
     expression = {"key": HOSTNAME, "operator": "In", "values": [hostname]}
     path = f"{storage_class.parameters.get('path', DEFAULT_PARENT).rstrip('/')}/{name}"
     annotations = {PROVISIONED_BY: PROVISIONER, SELECTED_NODE: node.name}
-    if kept := storage_class.parameters.get("size"):
-        annotations[SIZE] = kept
+    if size_mode := storage_class.parameters.get("size"):
+        annotations[SIZE] = size_mode
     if any(owner.controller and owner.kind == "Pod" for owner in claim.metadata.owner_references):
         annotations[PERIOD] = "0"  # ephemeral volumes would push real data out of the trash
     if original is not None:
-        there = original.spec.local or original.spec.host_path
-        assert there is not None
-        annotations[COPY_OF] = there.path
-    place: dict[str, Any] = {
+        source = original.spec.local or original.spec.host_path
+        assert source is not None
+        annotations[COPY_OF] = source.path
+    location: dict[str, Any] = {
         "local": {"path": path},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}},
     }
     if _is_shared(storage_class):
-        place = {"hostPath": {"path": path, "type": ""}}
+        location = {"hostPath": {"path": path, "type": ""}}
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -167,7 +168,7 @@ def volume_for(
             "accessModes": list(claim.spec.access_modes),
             "capacity": {"storage": claim.spec.resources.requests["storage"]},
             "claimRef": claim_reference(claim),
-            **place,
+            **location,
             "persistentVolumeReclaimPolicy": storage_class.reclaim_policy,
             "storageClassName": storage_class.name,
             "volumeMode": claim.spec.volume_mode,

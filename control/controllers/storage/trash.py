@@ -111,7 +111,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Bring one volume of the trash a step further."""
+    """Take the next step in restoring or expiring a trashed volume."""
     plan, trashed = Plan(), view.trashed
     claim = _entitled_claim(view, plan)
     if trashed is None:
@@ -142,7 +142,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 
 def _entitled_claim(view: View, plan: Plan) -> PersistentVolumeClaim | None:
-    """The first claim that may have the data. Claims that may not get an event."""
+    """Return the first claim that may restore the data. Record an event on each rejected claim."""
     for claim, namespace_uid in view.requests:
         if not (problem := restore_problem(view.trashed, claim, namespace_uid)):
             return claim

@@ -1,5 +1,6 @@
-"""A VolumeAttributesClass stays while a claim or a volume uses it, or is changing to it. Source: Kubernetes'
-protection controller.
+"""Protects a VolumeAttributesClass from deletion while a claim or a volume uses it, or is changing to it.
+
+Source: Kubernetes' protection controller.
 """
 
 from __future__ import annotations
@@ -27,28 +28,35 @@ FINALIZER: Final = "kubernetes.io/vac-protection"
 class View:
     """A class, and whether anything uses it; looked up only when the class is being deleted."""
 
-    found: VolumeAttributesClass
+    attributes_class: VolumeAttributesClass
     used: bool = False
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
     """Keep a finalizer on a class, and remove it when nothing uses the class."""
-    plan, found = Plan(), view.found
-    held, revision = FINALIZER in found.metadata.finalizers, found.metadata.resource_version
-    if not found.deleting and not held:
-        patch = {"metadata": {"finalizers": [*found.metadata.finalizers, FINALIZER]}}
-        plan.add(Patch(VolumeAttributesClass, found.name, patch, uid=found.uid, revision=revision))
-    elif found.deleting and held and not view.used:
-        patch = {"metadata": {"finalizers": [name for name in found.metadata.finalizers if name != FINALIZER]}}
+    plan, attributes_class = Plan(), view.attributes_class
+    has_finalizer, revision = (
+        FINALIZER in attributes_class.metadata.finalizers,
+        attributes_class.metadata.resource_version,
+    )
+    if not attributes_class.deleting and not has_finalizer:
+        patch = {"metadata": {"finalizers": [*attributes_class.metadata.finalizers, FINALIZER]}}
         plan.add(
-            Patch(VolumeAttributesClass, found.name, patch, uid=found.uid, revision=revision),
-            f"no claim or volume uses {found.name}",
+            Patch(VolumeAttributesClass, attributes_class.name, patch, uid=attributes_class.uid, revision=revision)
+        )
+    elif attributes_class.deleting and has_finalizer and not view.used:
+        patch = {
+            "metadata": {"finalizers": [name for name in attributes_class.metadata.finalizers if name != FINALIZER]}
+        }
+        plan.add(
+            Patch(VolumeAttributesClass, attributes_class.name, patch, uid=attributes_class.uid, revision=revision),
+            f"no claim or volume uses {attributes_class.name}",
         )
     return plan.result()
 
 
 class VolumeAttributesClassController(Controller[NamespacedName, View]):
-    """Looks at a class when it, or what uses it, changes."""
+    """Reconciles a class when it, or a claim or volume that uses it, changes."""
 
     name = "volumeattributesclass-protection-controller"
     reconcile = staticmethod(reconcile)
@@ -59,29 +67,29 @@ class VolumeAttributesClassController(Controller[NamespacedName, View]):
         self._volumes = context.cache(PersistentVolume)
 
     def watch(self, enqueue: Enqueue) -> None:
-        def used_changed(old: PersistentVolumeClaim | PersistentVolume | None, _new: object) -> None:
-            for name in set(_named(old)) if old is not None else ():
+        def user_changed(old: PersistentVolumeClaim | PersistentVolume | None, _new: object) -> None:
+            for name in set(_class_names(old)) if old is not None else ():
                 enqueue(("", name), max(self._claims.change_revision, self._volumes.change_revision))
 
         enqueue_changed(self._classes, enqueue)
-        self._claims.subscribe(used_changed)
-        self._volumes.subscribe(used_changed)
+        self._claims.subscribe(user_changed)
+        self._volumes.subscribe(user_changed)
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
-        found = self._classes.get(*key)
-        if found is None or not found.deleting:
-            return View(found) if found is not None else None
+        attributes_class = self._classes.get(*key)
+        if attributes_class is None or not attributes_class.deleting:
+            return View(attributes_class) if attributes_class is not None else None
         users: list[PersistentVolumeClaim | PersistentVolume] = [*self._claims.list(), *self._volumes.list()]
-        return View(found, any(found.name in _named(user) for user in users))
+        return View(attributes_class, any(attributes_class.name in _class_names(user) for user in users))
 
 
-def _named(user: PersistentVolumeClaim | PersistentVolume) -> Iterator[str]:
-    """The classes that a claim or volume has, or is to have."""
-    named = [user.spec.volume_attributes_class_name]
+def _class_names(user: PersistentVolumeClaim | PersistentVolume) -> Iterator[str]:
+    """Yield the current and requested classes of a claim or volume."""
+    names = [user.spec.volume_attributes_class_name]
     if isinstance(user, PersistentVolumeClaim):
         changing = user.status.modify_volume_status
-        named += [
+        names += [
             user.status.current_volume_attributes_class_name,
             changing.target_volume_attributes_class_name if changing is not None else "",
         ]
-    yield from (name for name in named if name)
+    yield from (name for name in names if name)

@@ -72,9 +72,9 @@ def test_foreground_deletes_dependents_first(now: Any) -> None:
 
 def test_owners_in_a_circle_do_not_wait_for_each_other(now: Any) -> None:
     owner = obj("uid-a", finalizers=("foregroundDeletion",), deleting=True)
-    for in_circle, freed in ((False, False), (True, True)):
+    for in_cycle, freed in ((False, False), (True, True)):
         waiting = dependent("a", deleting=True)
-        found = reconcile(View(KEY, owner, dependents=(replace(waiting, in_circle=in_circle),)), now).intents
+        found = reconcile(View(KEY, owner, dependents=(replace(waiting, in_cycle=in_cycle),)), now).intents
         assert bool(found) == freed
 
 

@@ -88,7 +88,9 @@ def test_pods_get_events_about_attaching_their_volume(now: Any, pod: Any) -> Non
         ({"attached": True}, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded"),
         ({"attachError": {"message": "no room"}}, "FailedAttachVolume", "no room"),
     ):
-        view = View(volume(), pods=pods, attachments={"a": attachment("a", status=status)}, news=frozenset("a"))
+        view = View(
+            volume(), pods=pods, attachments={"a": attachment("a", status=status)}, status_changed=frozenset("a")
+        )
         (intent,) = reconcile(view, now).intents
         assert isinstance(intent, RecordEvent)
         assert intent.reason == reason
