@@ -1,15 +1,16 @@
-"""CronJob: creates a Job at each scheduled time.
+"""The CronJob controller, which creates a Job at each scheduled time.
 
-Each Job is named after its scheduled time, CRONJOB-MINUTES (minutes since 1970), so that no time gets two, whichever
-member leads; an annotation holds the time, too. (`@every` with less than a minute makes one Job a minute, as in
-Kubernetes.) Status and history are read from the Jobs that exist: active are those made here that have not finished,
-and the last schedule is the latest time that any was made for. So nothing depends on whether the creation or the status
-was written first.
+A Job is named CRONJOB-MINUTES, after its scheduled time in minutes since 1970, so no time gets two Jobs even if the
+leader changes. As in Kubernetes, this limits `@every` to one Job a minute. An annotation also records the time.
 
-Of several times that were missed only the last is made up for, unless startingDeadlineSeconds says that it is too
-late. Times before the schedule was last changed were not missed. Replace deletes what runs and makes the next Job when
-that is gone. Times are UTC unless spec.timeZone names a zone. Source of the rules:
-k8s.io/kubernetes/pkg/controller/cronjob.
+The status is derived from the existing Jobs: `active` lists the unfinished scheduled Jobs, and `lastScheduleTime` is
+the latest scheduled time. It therefore does not matter whether the Job or the status is written first.
+
+If several runs were missed, only the latest is started, and only within startingDeadlineSeconds. Times before the last
+change of the schedule do not count as missed. The Replace policy deletes the running Jobs first, and creates the new
+Job in a later round. Schedules are in UTC unless spec.timeZone is set.
+
+Source of the rules: k8s.io/kubernetes/pkg/controller/cronjob.
 """
 
 from __future__ import annotations
@@ -52,36 +53,31 @@ from steersman.types.core import ObjectReference
 
 NAME = "cronjob-controller"
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-SLACK_S = 0.1  # after a scheduled time: clocks of several members differ by less
+SLACK_S = 0.1  # added to each scheduled time, to cover clock skew between members
 MISSED_MAX = 100  # missed times; above this, users get a warning
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A CronJob and its Jobs.
-
-    Attributes:
-    cron: whose schedule it is.
-    jobs: those that it controls.
-    """
+    """A CronJob and the Jobs that it controls."""
 
     cron: CronJob
     jobs: tuple[Job, ...]
 
 
 class _Due(NamedTuple):
-    """The scheduled time that a Job is due for (None: none yet), and the next one after now."""
+    """The scheduled time that is due, if any, and the next scheduled time."""
 
     time: dt.datetime | None
     following: dt.datetime | None
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Update the status, delete old Jobs, and make the one that is due."""
+    """Update the status, delete old Jobs, and create the Job that is due."""
     plan, cron_job = Plan(), view.cron
-    ours = sorted((job for job in view.jobs if _is_ours(cron_job, job)), key=_scheduled_time)
-    running = [job for job in ours if not job.status.finished]
-    _status(view, ours, running, plan)
+    scheduled_jobs = sorted((job for job in view.jobs if _was_scheduled(cron_job, job)), key=_scheduled_time)
+    running = [job for job in scheduled_jobs if not job.status.finished]
+    _update_status(view, scheduled_jobs, running, plan)
     if cron_job.deleting:
         return plan.result()
     _delete_old_jobs(view, plan)
@@ -90,7 +86,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     zone = _zone(cron_job, plan)
     if zone is None:
         return plan.result()
-    due = _due(cron_job, ours, now.astimezone(zone), plan)
+    due = _due(cron_job, scheduled_jobs, now.astimezone(zone), plan)
     if due.following is not None:
         plan.again((due.following - now).total_seconds() + SLACK_S)
     if due.time is not None and all(job.name != job_name(cron_job, due.time) for job in view.jobs):
@@ -110,7 +106,7 @@ def _scheduled_time(job: Job) -> str:
         return ""
 
 
-def _is_ours(cron_job: CronJob, job: Job) -> bool:
+def _was_scheduled(cron_job: CronJob, job: Job) -> bool:
     """Whether the Job was created by the schedule, and not by hand (`kubectl create job --from`)."""
     scheduled = _scheduled_time(job)
     return bool(scheduled) and job.name == job_name(cron_job, parse_time(scheduled))
@@ -127,15 +123,15 @@ def _zone(cron_job: CronJob, plan: Plan) -> dt.tzinfo | None:
     return ZoneInfo(name)
 
 
-def _due(cron_job: CronJob, ours: Sequence[Job], now: dt.datetime, plan: Plan) -> _Due:
-    about, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
+def _due(cron_job: CronJob, scheduled_jobs: Sequence[Job], now: dt.datetime, plan: Plan) -> _Due:
+    event_ref, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
     try:
         schedule = cron.parse(cron_job.spec.schedule)
     except ValueError as error:
         message = f'unparseable schedule: "{cron_job.spec.schedule}" : {error}'
-        plan.add(RecordEvent(about, WARNING, "UnparseableSchedule", message), message)
+        plan.add(RecordEvent(event_ref, WARNING, "UnparseableSchedule", message), message)
         return _Due(None, None)
-    last = _last(cron_job, ours)
+    last = _last_schedule_time(cron_job, scheduled_jobs)
     since = parse_time(last or cron_job.metadata.creation_timestamp).astimezone(now.tzinfo)
     with suppress(ValueError):  # the schedule never changed
         since = max(since, parse_time(cron_job.metadata.annotations.get(cron.CHANGED, "")).astimezone(now.tzinfo))
@@ -145,25 +141,25 @@ def _due(cron_job: CronJob, ours: Sequence[Job], now: dt.datetime, plan: Plan) -
     following = schedule.after((scheduled or since) if schedule.every else max(now, since))
     if scheduled is None:
         return _Due(None, following)
-    missed, at = 0, since
-    while missed <= MISSED_MAX and (found := schedule.after(at)) is not None and found <= scheduled:
-        missed, at = missed + 1, found
+    missed, cursor = 0, since
+    while missed <= MISSED_MAX and (next_time := schedule.after(cursor)) is not None and next_time <= scheduled:
+        missed, cursor = missed + 1, next_time
     if missed > MISSED_MAX:
         message = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
-        plan.add(RecordEvent(about, WARNING, "TooManyMissedTimes", message), message)
+        plan.add(RecordEvent(event_ref, WARNING, "TooManyMissedTimes", message), message)
     return _Due(scheduled, following)
 
 
 def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], now: dt.datetime, plan: Plan) -> None:
     """Create the Job for a scheduled time, if the running Jobs allow it."""
-    about, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
+    event_ref, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
     if deadline is not None and (now - scheduled).total_seconds() > deadline:
         text = f"Missed scheduled time to start a job: {scheduled.strftime('%a, %d %b %Y %H:%M:%S %z')}"
-        plan.add(RecordEvent(about, WARNING, "MissSchedule", text), text)
+        plan.add(RecordEvent(event_ref, WARNING, "MissSchedule", text), text)
         return
     if running and cron_job.spec.concurrency_policy == "Forbid":
         text = "Not starting job because prior execution is running and concurrency policy is Forbid"
-        plan.add(RecordEvent(about, NORMAL, "JobAlreadyActive", text), text)
+        plan.add(RecordEvent(event_ref, NORMAL, "JobAlreadyActive", text), text)
         return
     if running and cron_job.spec.concurrency_policy == "Replace":
         for job in running:
@@ -173,15 +169,15 @@ def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], no
         Create(
             job_document(cron_job, scheduled),
             cron_job.namespace,
-            done=RecordEvent(about, NORMAL, "SuccessfulCreate", "Created job {name}"),
-            failed=RecordEvent(about, WARNING, "FailedCreate", "Error creating job: "),
+            done=RecordEvent(event_ref, NORMAL, "SuccessfulCreate", "Created job {name}"),
+            failed=RecordEvent(event_ref, WARNING, "FailedCreate", "Error creating job: "),
         ),
         f"create the Job scheduled for {rfc3339(scheduled)}",
     )
 
 
 def job_document(cron_job: CronJob, scheduled: dt.datetime) -> dict[str, Any]:
-    """The Job that the template describes, for a scheduled time; every field of the template is in it."""
+    """Build the Job for a scheduled time from the CronJob's template."""
     template = msgspec.json.decode(cron_job.spec.job_template)
     meta = template.get("metadata") or {}
     return {
@@ -199,15 +195,15 @@ def job_document(cron_job: CronJob, scheduled: dt.datetime) -> dict[str, Any]:
 
 
 def _delete(cron_job: CronJob, job: Job) -> Delete:
-    about = reference(cron_job)
+    event_ref = reference(cron_job)
     return Delete(
         Job,
         job.name,
         job.namespace,
         uid=job.uid,
         propagation="Background",
-        done=RecordEvent(about, NORMAL, "SuccessfulDelete", f"Deleted job {job.name}"),
-        failed=RecordEvent(about, WARNING, "FailedDelete", f"Error deleting job {job.name}: "),
+        done=RecordEvent(event_ref, NORMAL, "SuccessfulDelete", f"Deleted job {job.name}"),
+        failed=RecordEvent(event_ref, WARNING, "FailedDelete", f"Error deleting job {job.name}: "),
     )
 
 
@@ -226,26 +222,26 @@ def _delete_old_jobs(view: View, plan: Plan) -> None:
             )
 
 
-def _last(cron_job: CronJob, ours: Sequence[Job]) -> str:
-    """The latest scheduled time that a Job was made for; "" when there was none."""
-    return max(cron_job.status.last_schedule_time or "", *(_scheduled_time(job) for job in ours), "")
+def _last_schedule_time(cron_job: CronJob, scheduled_jobs: Sequence[Job]) -> str:
+    """Return the latest time for which a Job was created, or ""."""
+    return max(cron_job.status.last_schedule_time or "", *(_scheduled_time(job) for job in scheduled_jobs), "")
 
 
-def _status(view: View, ours: Sequence[Job], running: Sequence[Job], plan: Plan) -> None:
-    cron_job, about = view.cron, reference(view.cron)
-    known = {job.uid: job for job in view.jobs}
+def _update_status(view: View, scheduled_jobs: Sequence[Job], running: Sequence[Job], plan: Plan) -> None:
+    cron_job, event_ref = view.cron, reference(view.cron)
+    by_uid = {job.uid: job for job in view.jobs}
     for ref in cron_job.status.active:
-        if (job := known.get(ref.uid)) is None:
-            plan.add(RecordEvent(about, NORMAL, "MissingJob", f"Active job went missing: {ref.name}"))
+        if (job := by_uid.get(ref.uid)) is None:
+            plan.add(RecordEvent(event_ref, NORMAL, "MissingJob", f"Active job went missing: {ref.name}"))
         elif job.status.finished:
             condition = "Complete" if job.status.holds("Complete") else "Failed"
             message = f"Saw completed job: {job.name}, condition: {condition}"
-            plan.add(RecordEvent(about, NORMAL, "SawCompletedJob", message))
-    ends = [job.status.completion_time for job in view.jobs if job.status.completion_time]
+            plan.add(RecordEvent(event_ref, NORMAL, "SawCompletedJob", message))
+    completion_times = [job.status.completion_time for job in view.jobs if job.status.completion_time]
     new = CronJobStatus(
-        active=tuple(_active(cron_job, job) for job in running),
-        last_schedule_time=_last(cron_job, ours) or None,
-        last_successful_time=max([*ends, cron_job.status.last_successful_time or ""]) or None,
+        active=tuple(_active_reference(cron_job, job) for job in running),
+        last_schedule_time=_last_schedule_time(cron_job, scheduled_jobs) or None,
+        last_successful_time=max([*completion_times, cron_job.status.last_successful_time or ""]) or None,
     )
     old = {ref.uid for ref in cron_job.status.active}
     times = (cron_job.status.last_schedule_time, cron_job.status.last_successful_time)
@@ -259,13 +255,13 @@ def _status(view: View, ours: Sequence[Job], running: Sequence[Job], plan: Plan)
     plan.add(UpdateStatus(CronJob, cron_job.name, status, cron_job.namespace, uid=cron_job.uid))
 
 
-def _active(cron_job: CronJob, job: Job) -> ObjectReference:
+def _active_reference(cron_job: CronJob, job: Job) -> ObjectReference:
     """The status' reference to a Job; an existing reference is kept even if the Job has changed since."""
     return next((ref for ref in cron_job.status.active if ref.uid == job.uid), reference(job))
 
 
 class CronJobController(Controller[NamespacedName, View]):
-    """Looks at a CronJob when it or one of its Jobs changes, and at its scheduled times."""
+    """Reconciles a CronJob when it or one of its Jobs changes, and at its scheduled times."""
 
     name = NAME
     subject = "CronJob"

@@ -1,10 +1,10 @@
-"""DaemonSet: keeps one pod on each eligible node (`daemonset_nodes`) as nodes are added, removed, labelled or
-tainted.
+"""The DaemonSet controller, which keeps one pod on each eligible node (see `daemonset_nodes`).
 
-RollingUpdate replaces pods of older templates: with `maxUnavailable` it deletes them, at most that many at a time, and
-new ones take their place; with `maxSurge` the new pod comes first, and the old one goes when that is available. An old
-pod that is not available is replaced at once. With OnDelete users delete old pods themselves. Source of the rules:
-k8s.io/kubernetes/pkg/controller/daemon, KEP-1591.
+RollingUpdate replaces the pods of older templates. With `maxUnavailable`, it deletes up to that many old pods and then
+creates their replacements. With `maxSurge`, it creates the new pod first, and deletes the old pod when the new one is
+available. An unavailable old pod is replaced at once. With OnDelete, users delete old pods themselves.
+
+Source of the rules: k8s.io/kubernetes/pkg/controller/daemon, KEP-1591.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from control.controllers.framework.controller import (
 from control.controllers.framework.dependents import Dependents, selector_of
 from control.controllers.framework.ownerreferences import claim, controlled_by
 from control.controllers.workloads import revisions
-from control.controllers.workloads.daemonset_nodes import Place, daemon_pod, node_of, placement
+from control.controllers.workloads.daemonset_nodes import Eligibility, daemon_pod, node_of, placement
 from control.controllers.workloads.pods import BURST, create_pod, delete_pod, is_available, template_of
 from control.controllers.workloads.rollout import scaled
 from control.views import ControllerRevision, DaemonSet, Pod
@@ -36,11 +36,11 @@ from steersman.types import Node
 from steersman.types.apps import DaemonSetStatus, RollingUpdateDaemonSet
 
 NAME: Final = "daemonset-controller"
-# A pod that its node refuses at once is not tried again at once: it stays until it reaches this age.
+# A failed pod is kept until it reaches this age, so that a node that rejects the pod causes no hot loop.
 FAILED_POD_KEPT_S: Final = 10.0
-# Each look covers all nodes, and each node's pod reports a few times as it starts. So pod changes are gathered into one
-# look for this long per node. That bounds what a large cluster spends on it to a few percent of a core.
-GATHER_S: Final = 0.0002
+# Each reconcile covers all nodes, and each starting pod updates its status several times. Pod changes are therefore
+# batched for this long per node, which limits the cost in a large cluster to a few percent of a core.
+BATCH_DELAY_PER_NODE_S: Final = 0.0002
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,11 +48,9 @@ class View:
     """A DaemonSet with its pods, its revisions and all nodes.
 
     Attributes:
-    daemon_set: what to keep.
-    nodes: all of them.
-    pods, revisions: of its namespace, those that it controls and those without a controller that its selector matches.
-    same_name: whatever ControllerRevision has the name that the current template's revision would get.
-    failure: why the last round's writes were refused.
+        pods, revisions: the objects that it controls, and matching ones in its namespace that have no controller.
+        same_name: the ControllerRevision, if any, that already has the name for the current template.
+        failure: why a write of the previous reconcile failed.
     """
 
     daemon_set: DaemonSet
@@ -65,13 +63,13 @@ class View:
 
 @dataclass(slots=True)
 class _Node:
-    """A node, and the pods that are on it or for it.
+    """A node, and the pods that are bound or pinned to it.
 
-    `new` and `old` are the active pods of the present template and of older ones, oldest first.
+    `new` holds the active pods of the current template, and `old` those of older templates, oldest first.
     """
 
     name: str
-    place: Place
+    eligibility: Eligibility
     pods: list[Pod]
     new: list[Pod] = field(default_factory=list)
     old: list[Pod] = field(default_factory=list)
@@ -79,7 +77,7 @@ class _Node:
 
 @dataclass(slots=True)
 class _Round:
-    """What one decision works on: `missing` are the nodes that get a pod, `surplus` the pods that go."""
+    """The working state of one reconcile. `missing` lists nodes that need a pod, and `surplus` the pods to delete."""
 
     ds: DaemonSet
     digest: str
@@ -95,19 +93,19 @@ class _Round:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Bring every node one step further, and update the status."""
+    """Create, delete and update the nodes' pods, and write the status."""
     plan, ds = Plan(), view.daemon_set
     if ds.deleting:
         return plan.result()
     history = revisions.record(ds, view.revisions, view.same_name, plan)
     pods = claim(ds, selector_of(ds), (pod for pod in view.pods if controlled_by(pod, ds) or pod.active), plan)
     available = {pod.uid for pod in pods if is_available(pod, ds.spec.min_ready_seconds, now, plan)}
-    nodes, lost = _by_node(view, pods, history.hash)
+    nodes, stranded = _by_node(view, pods, history.hash)
     state = _Round(ds, history.hash, nodes, available, now, plan)
     surge, unavailable = _limits(state)
-    state.remove(lost, "its node does not exist")
+    state.remove(stranded, "its node does not exist")
     for node in nodes:
-        _keep_one(state, node, surges=surge > 0)
+        _sync_node(state, node, surges=surge > 0)
     if ds.spec.update_strategy.type == "RollingUpdate":
         if surge:
             _surge(state, surge)
@@ -120,45 +118,45 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 
 def _by_node(view: View, pods: Iterable[Pod], digest: str) -> tuple[list[_Node], list[Pod]]:
-    """The nodes with their pods, oldest first; and the pods that wait for a node that is gone."""
-    there = placement(view.daemon_set)
-    nodes = {node.name: _Node(node.name, there.of(node), []) for node in view.nodes}
-    lost = []
+    """Group the pods by node, oldest first. Also return the unscheduled pods whose node no longer exists."""
+    constraints = placement(view.daemon_set)
+    nodes = {node.name: _Node(node.name, constraints.of(node), []) for node in view.nodes}
+    stranded = []
     for pod in sorted(pods, key=lambda pod: (not pod.spec.node_name, pod.metadata.creation_timestamp, pod.name)):
         node = nodes.get(node_of(pod))
         if node is None:
             if not pod.spec.node_name:
-                lost.append(pod)
+                stranded.append(pod)
             continue  # pods of a node that was deleted are left to the node controller
         node.pods.append(pod)
         if pod.active:
             (node.new if pod.metadata.labels.get(revisions.HASH_LABEL) == digest else node.old).append(pod)
-    return list(nodes.values()), lost
+    return list(nodes.values()), stranded
 
 
 def _limits(state: _Round) -> tuple[int, int]:
-    """MaxSurge and maxUnavailable as numbers of nodes; never both 0, or nothing could ever be replaced."""
+    """Return maxSurge and maxUnavailable as node counts. They are never both 0, which would block the rollout."""
     rolling = state.ds.spec.update_strategy.rolling_update or RollingUpdateDaemonSet()
-    wanted = sum(1 for node in state.nodes if node.place is Place.WANTED)
-    surge = scaled(rolling.max_surge, wanted, up=True)
-    return surge, max(scaled(rolling.max_unavailable, wanted, up=True), 0 if surge else 1)
+    eligible = sum(1 for node in state.nodes if node.eligibility is Eligibility.ELIGIBLE)
+    surge = scaled(rolling.max_surge, eligible, up=True)
+    return surge, max(scaled(rolling.max_unavailable, eligible, up=True), 0 if surge else 1)
 
 
 # --- one pod on each node -------------------------------------------------------------------------------------------
 
 
-def _keep_one(state: _Round, node: _Node, *, surges: bool) -> None:
-    """Make sure that a node has a pod if it should, and no more than it may have."""
-    if node.place is Place.EXCLUDED:
+def _sync_node(state: _Round, node: _Node, *, surges: bool) -> None:
+    """Plan a pod for an eligible node that has none, and the deletion of surplus pods."""
+    if node.eligibility is Eligibility.EXCLUDED:
         state.remove(node.pods, f"node {node.name} is not eligible")
         return
     for pod in node.pods:
         if pod.finished and not pod.deleting:
             _remove_finished(state, node, pod)
     running = len(node.new) + len(node.old)
-    if running == 0 and node.place is Place.WANTED and (surges or not node.pods):
+    if running == 0 and node.eligibility is Eligibility.ELIGIBLE and (surges or not node.pods):
         state.missing.append(node.name)
-    if surges:  # one of each template may be there
+    if surges:  # a node may have one old pod and one new pod
         state.remove((*node.new[1:], *node.old[1:]), f"node {node.name} has another pod with the same template")
         if node.new and node.old and (not node.old[0].ready or node.new[0].uid in state.available):
             state.remove(node.old[:1], "an updated pod has replaced it")
@@ -171,7 +169,7 @@ def _keep_one(state: _Round, node: _Node, *, surges: bool) -> None:
 
 
 def _remove_finished(state: _Round, node: _Node, pod: Pod) -> None:
-    """A pod that ended makes room for another; one that failed at once, after a pause."""
+    """Delete a finished pod, so that it is replaced. Wait if it failed right after its creation."""
     age = (state.now - parse_time(pod.metadata.creation_timestamp)).total_seconds()
     failed = pod.status.phase == "Failed"
     if failed and age < FAILED_POD_KEPT_S:
@@ -188,14 +186,14 @@ def _remove_finished(state: _Round, node: _Node, pod: Pod) -> None:
 
 
 def _updatable(state: _Round) -> Iterable[tuple[Pod | None, Pod | None]]:
-    """The new and the old pod of each node that would get another, and has no surplus pods."""
+    """Yield the new and the old pod of each eligible node that has no duplicate pods."""
     for node in state.nodes:
-        if node.place is Place.WANTED and len(node.new) <= 1 and len(node.old) <= 1:
+        if node.eligibility is Eligibility.ELIGIBLE and len(node.new) <= 1 and len(node.old) <= 1:
             yield next(iter(node.new), None), next(iter(node.old), None)
 
 
-def _replace(state: _Round, most: int) -> None:
-    """Delete old pods, so that at most `most` nodes are without an available one because of it."""
+def _replace(state: _Round, limit: int) -> None:
+    """Delete old pods, leaving at most `limit` nodes without an available pod."""
     unavailable, serving = 0, []
     for new, old in _updatable(state):
         if new is not None or old is None:
@@ -205,11 +203,11 @@ def _replace(state: _Round, most: int) -> None:
         else:
             state.remove((old,), "it is outdated and unavailable")
             unavailable += 1
-    state.remove(serving[: max(most - unavailable, 0)], "it is outdated")
+    state.remove(serving[: max(limit - unavailable, 0)], "it is outdated")
 
 
-def _surge(state: _Round, most: int) -> None:
-    """Create new pods beside old ones, at most `most` beside available ones."""
+def _surge(state: _Round, limit: int) -> None:
+    """Create new pods beside old ones. At most `limit` nodes surge while their old pod is available."""
     surging, serving = 0, []
     for new, old in _updatable(state):
         if old is None:
@@ -221,14 +219,14 @@ def _surge(state: _Round, most: int) -> None:
             serving.append(node)
         else:
             state.missing.append(node)
-    state.missing += serving[: max(most - surging, 0)]
+    state.missing += serving[: max(limit - surging, 0)]
 
 
 # --- writing --------------------------------------------------------------------------------------------------------
 
 
 def _write_pods(state: _Round, failure: Failure | None) -> None:
-    """Create and delete, at most BURST of each; one pod at a time while the API refuses them."""
+    """Create and delete up to BURST pods each. After a rejected creation, try only one pod."""
     ds, plan = state.ds, state.plan
     refused = failure is not None and failure.verb == "create"
     template = template_of(ds.spec.template)
@@ -240,18 +238,22 @@ def _write_pods(state: _Round, failure: Failure | None) -> None:
 
 def _write_status(state: _Round, collisions: int) -> None:
     ds = state.ds
-    wanted = [node for node in state.nodes if node.place is Place.WANTED]
-    first: Sequence[Pod] = [node.pods[0] for node in wanted if node.pods]
-    available = sum(1 for pod in first if pod.uid in state.available)
+    eligible = [node for node in state.nodes if node.eligibility is Eligibility.ELIGIBLE]
+    oldest_pods: Sequence[Pod] = [node.pods[0] for node in eligible if node.pods]
+    available = sum(1 for pod in oldest_pods if pod.uid in state.available)
     new = DaemonSetStatus(
         observed_generation=ds.metadata.generation,
-        desired_number_scheduled=len(wanted),
-        current_number_scheduled=len(first),
-        updated_number_scheduled=sum(pod.metadata.labels.get(revisions.HASH_LABEL) == state.digest for pod in first),
-        number_misscheduled=sum(1 for node in state.nodes if node.place is not Place.WANTED and node.pods),
-        number_ready=sum(1 for pod in first if pod.ready),
+        desired_number_scheduled=len(eligible),
+        current_number_scheduled=len(oldest_pods),
+        updated_number_scheduled=sum(
+            pod.metadata.labels.get(revisions.HASH_LABEL) == state.digest for pod in oldest_pods
+        ),
+        number_misscheduled=sum(
+            1 for node in state.nodes if node.eligibility is not Eligibility.ELIGIBLE and node.pods
+        ),
+        number_ready=sum(1 for pod in oldest_pods if pod.ready),
         number_available=available,
-        number_unavailable=len(wanted) - available,
+        number_unavailable=len(eligible) - available,
         collision_count=collisions or None,
     )
     if new != ds.status:
@@ -259,7 +261,7 @@ def _write_status(state: _Round, collisions: int) -> None:
 
 
 def _document(status: DaemonSetStatus) -> dict[str, Any]:
-    """The status as it is written: Kubernetes leaves some of its counts out when they are zero."""
+    """Serialize the status. As in Kubernetes, some counts are omitted when they are zero."""
     return {
         "observedGeneration": status.observed_generation,
         "desiredNumberScheduled": status.desired_number_scheduled,
@@ -273,13 +275,13 @@ def _document(status: DaemonSetStatus) -> dict[str, Any]:
     }
 
 
-def _place_facts(node: Node) -> tuple[Any, ...]:
-    """The parts of a node that matter here: most of its changes are status updates."""
+def _eligibility_fields(node: Node) -> tuple[Any, ...]:
+    """Return the node fields that affect eligibility, so that status updates can be ignored."""
     return node.metadata.labels, node.spec.taints
 
 
 class DaemonSetController(Controller[NamespacedName, View]):
-    """Looks at a DaemonSet when it, one of its pods or revisions changes; at all of them when a node does."""
+    """Reconciles a DaemonSet when it, its pods or its revisions change, and all DaemonSets when a node changes."""
 
     name = NAME
     subject = "DaemonSet"
@@ -294,15 +296,15 @@ class DaemonSetController(Controller[NamespacedName, View]):
     def watch(self, enqueue: Enqueue) -> None:
         enqueue_changed(self._sets, enqueue)
 
-        def gathered(key: NamespacedName, cause: int, after: float = 0.0) -> None:
-            enqueue(key, cause, after or len(self._nodes) * GATHER_S)
+        def enqueue_batched(key: NamespacedName, cause: int, after: float = 0.0) -> None:
+            enqueue(key, cause, after or len(self._nodes) * BATCH_DELAY_PER_NODE_S)
 
-        self._pods.watch(gathered)
+        self._pods.watch(enqueue_batched)
         self._revisions.watch(enqueue)
         self._nodes.subscribe(partial(self._node_changed, enqueue))
 
     def _node_changed(self, enqueue: Enqueue, old: Node | None, new: Node | None) -> None:
-        if old is not None and new is not None and _place_facts(old) == _place_facts(new):
+        if old is not None and new is not None and _eligibility_fields(old) == _eligibility_fields(new):
             return
         for ds in self._sets.list():
             enqueue((ds.namespace, ds.name), self._nodes.change_revision)

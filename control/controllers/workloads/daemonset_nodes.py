@@ -1,8 +1,8 @@
 """Decides which nodes are eligible for a DaemonSet, and pins its pods to them.
 
-Its pods go through the scheduler, as all do: each has an affinity to the one node that it is for, and tolerates the
-taints that nodes get while they have a problem. A node that a template's selector, affinity and tolerations admit
-should run a pod; one that has since got a NoSchedule taint keeps the pod that it has.
+DaemonSet pods go through the scheduler like all others. Each pod has a node affinity for its node, and tolerates the
+taints that report node problems. A node is eligible if it satisfies the template's node selector, affinity and
+tolerations. A node that later gets a NoSchedule taint keeps its existing pod.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ TOLERATED: Final = (  # by all pods of DaemonSets
 TOLERATED_IN_HOST_NETWORK: Final = (("node.kubernetes.io/network-unavailable", NO_SCHEDULE),)
 
 
-class Place(Enum):
+class Eligibility(Enum):
     """Whether a DaemonSet's pod should run on a node, and whether it may stay there."""
 
-    WANTED = "should run a pod"
-    KEPT = "keeps the pod that it has, and gets no new one"
+    ELIGIBLE = "should run a pod"
+    KEEP_EXISTING = "keeps the pod that it has, and gets no new one"
     EXCLUDED = "must not run one"
 
 
@@ -52,12 +52,12 @@ class _Template(View, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The parts of a template that say where its pods may run."""
+    """The scheduling constraints of a DaemonSet's template."""
 
     spec: PodSpec
     tolerations: tuple[Toleration, ...]
 
-    def of(self, node: Node) -> Place:
+    def of(self, node: Node) -> Eligibility:
         """Whether the DaemonSet's pod should run on a node, and whether it may stay there."""
         spec, affinity = self.spec, self.spec.affinity
         required = affinity.node_affinity if affinity is not None else None
@@ -67,30 +67,32 @@ class Placement:
             or not spec.node_selector.items() <= node.metadata.labels.items()
             or (terms is not None and not selects(terms, node))
         ):
-            return Place.EXCLUDED
+            return Eligibility.EXCLUDED
         effects = {taint.effect for taint in node.spec.taints if not self._tolerates(taint)}
         if NO_EXECUTE in effects:
-            return Place.EXCLUDED
-        return Place.KEPT if NO_SCHEDULE in effects else Place.WANTED
+            return Eligibility.EXCLUDED
+        return Eligibility.KEEP_EXISTING if NO_SCHEDULE in effects else Eligibility.ELIGIBLE
 
     def _tolerates(self, taint: Taint) -> bool:
-        return any(tolerates(one, taint) for one in self.tolerations)
+        return any(tolerates(toleration, taint) for toleration in self.tolerations)
 
 
 def placement(ds: DaemonSet) -> Placement:
     """Read a DaemonSet's template."""
     spec = msgspec.json.decode(ds.spec.template, type=_Template).spec
-    return Placement(spec, (*spec.tolerations, *(Toleration.from_dict(one) for one in tolerations(spec.host_network))))
+    return Placement(
+        spec, (*spec.tolerations, *(Toleration.from_dict(toleration) for toleration in tolerations(spec.host_network)))
+    )
 
 
 def tolerations(host_network: bool) -> list[Document]:
-    """What pods of DaemonSets tolerate whatever their template says."""
+    """Return the tolerations that are added to every DaemonSet pod."""
     taints = (*TOLERATED, *TOLERATED_IN_HOST_NETWORK) if host_network else TOLERATED
     return [{"key": key, "operator": "Exists", "effect": effect} for key, effect in taints]
 
 
 def daemon_pod(ds: DaemonSet, template: Document, digest: str, node: str) -> Document:
-    """The pod for a node; `digest` names its revision."""
+    """Build the pod for a node. `digest` is the hash of its revision."""
     document = pod_document(ds, template)
     labels = {**document["metadata"].get("labels", {}), HASH_LABEL: digest}
     if generation := ds.metadata.annotations.get(GENERATION):
@@ -98,25 +100,28 @@ def daemon_pod(ds: DaemonSet, template: Document, digest: str, node: str) -> Doc
     document["metadata"]["labels"] = labels
     spec = document["spec"]
     affinity = spec.get("affinity") or {}
-    named = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
-    only_there = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [named]}}
-    own = spec.get("tolerations") or []
+    name_term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [name_term]}}
+    declared = spec.get("tolerations") or []
     document["spec"] = {
         **spec,
-        "affinity": {**affinity, "nodeAffinity": {**(affinity.get("nodeAffinity") or {}), **only_there}},
-        "tolerations": [*own, *(one for one in tolerations(bool(spec.get("hostNetwork"))) if one not in own)],
+        "affinity": {**affinity, "nodeAffinity": {**(affinity.get("nodeAffinity") or {}), **required}},
+        "tolerations": [
+            *declared,
+            *(toleration for toleration in tolerations(bool(spec.get("hostNetwork"))) if toleration not in declared),
+        ],
     }
     return document
 
 
 def node_of(pod: Pod) -> str:
-    """The node that a pod is on, or is for; "" when it says neither."""
+    """Return the node that a pod is bound or pinned to, or ""."""
     if pod.spec.node_name:
         return pod.spec.node_name
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity is not None else None
     required = affinity.required_during_scheduling_ignored_during_execution if affinity is not None else None
     for term in required.node_selector_terms if required is not None else ():
-        for one in term.match_fields:
-            if one.key == "metadata.name" and one.operator == "In" and len(one.values) == 1:
-                return one.values[0]
+        for requirement in term.match_fields:
+            if requirement.key == "metadata.name" and requirement.operator == "In" and len(requirement.values) == 1:
+                return requirement.values[0]
     return ""

@@ -109,7 +109,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         write_status(deployment, new, old, draft, now, plan)
         return plan.result()
     if (earlier := rollback.target(deployment, new, old)) is not None and new is not None:
-        rollback.go_back(deployment, new, earlier, plan)
+        rollback.roll_back(deployment, new, earlier, plan)
     elif deployment.spec.paused or _replicas_changed(current):
         _sync_new_replica_set(current)
         _scale(current)
@@ -315,7 +315,7 @@ def _sync_new_replica_set(current: _Round) -> None:
         patch["spec"] = {"minReadySeconds": deployment.spec.min_ready_seconds}
     if patch:
         current.plan.add(Patch(ReplicaSet, new.name, patch, new.namespace, uid=new.uid))
-    current.draft.found = new.name
+    current.draft.existing = new.name
     _write_revision(deployment, revision, current.plan)
 
 

@@ -1,8 +1,8 @@
 """A Deployment's status: the counts, and the conditions Available, Progressing and ReplicaFailure.
 
 The reasons and messages are Kubernetes', because `kubectl rollout status` and users' alerts read them.
-Progressing describes the newest template: True while something moves or once the rollout is complete, False when
-nothing moved for progressDeadlineSeconds, Unknown while paused. Its `lastUpdateTime` is when something last moved.
+Progressing describes the rollout of the newest template. It is True during progress and after completion, False after
+progressDeadlineSeconds without progress, and Unknown while paused. Its `lastUpdateTime` is the time of the last progress.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ PAUSED, RESUMED = "DeploymentPaused", "DeploymentResumed"
 
 @dataclass(slots=True)
 class StatusDraft:
-    """What the decision found that goes into the status: the name of a ReplicaSet created or found, a name collision."""
+    """Results of a reconcile that affect the status. `created` or `existing` names the current ReplicaSet."""
 
     failure: Failure | None = None
     created: str = ""
-    found: str = ""
+    existing: str = ""
     collision_count: int | None = None
 
 
@@ -46,20 +46,20 @@ def write_status(
     now: dt.datetime,
     plan: Plan,
 ) -> None:
-    """Add the status to the plan if it changes, and when to look again because of the deadline."""
+    """Plan a status update if the status changed, and requeue for the progress deadline."""
     sets = [rs for rs in (new, *old) if rs is not None]
     counts = _counts(deployment, new, sets, draft)
-    found = _available(deployment, counts, now)
-    found = _progressing(deployment, counts, found, new, draft, now)
-    found = _failure(found, new, old, draft, now)
-    status = msgspec.structs.replace(counts, conditions=found)
-    _look_again(deployment, status, now, plan)
+    current = _available(deployment, counts, now)
+    current = _progressing(deployment, counts, current, new, draft, now)
+    current = _failure(current, new, old, draft, now)
+    status = msgspec.structs.replace(counts, conditions=current)
+    _requeue_at_deadline(deployment, status, now, plan)
     if status != deployment.status:
         plan.add(UpdateStatus(Deployment, deployment.name, document(status), deployment.namespace, uid=deployment.uid))
 
 
 def document(status: DeploymentStatus) -> dict[str, Any]:
-    """The status as it is written: a count of zero removes the field, as Kubernetes leaves it out."""
+    """Serialize the status. As in Kubernetes, zero counts are omitted."""
     written: dict[str, Any] = {
         "observedGeneration": status.observed_generation,
         "replicas": status.replicas or None,
@@ -93,43 +93,45 @@ def _counts(
 
 
 def _available(deployment: Deployment, counts: DeploymentStatus, now: dt.datetime) -> tuple[Condition, ...]:
-    present = deployment.status.conditions
+    previous = deployment.status.conditions
     minimum = deployment.spec.replicas - rollout.limits(deployment)[1]
     if counts.available_replicas >= minimum:
         verdict = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
     else:
         verdict = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
-    return conditions.put(present, conditions.build(present, AVAILABLE, *verdict, now, updated=True))
+    return conditions.put(previous, conditions.build(previous, AVAILABLE, *verdict, now, updated=True))
 
 
 def complete(deployment: Deployment, counts: DeploymentStatus) -> bool:
     """Whether every desired pod is of the newest template and available, and no other pod is left."""
-    wanted = deployment.spec.replicas
-    return counts.updated_replicas == counts.replicas == counts.available_replicas == wanted
+    desired = deployment.spec.replicas
+    return counts.updated_replicas == counts.replicas == counts.available_replicas == desired
 
 
 def _progressing(
     deployment: Deployment,
     counts: DeploymentStatus,
-    found: tuple[Condition, ...],
+    current: tuple[Condition, ...],
     new: ReplicaSet | None,
     draft: StatusDraft,
     now: dt.datetime,
 ) -> tuple[Condition, ...]:
     if deployment.spec.progress_deadline_seconds >= NO_DEADLINE:
-        return conditions.drop(found, PROGRESSING)
-    present = conditions.find(found, PROGRESSING)
-    paused = present is not None and present.reason == PAUSED
+        return conditions.drop(current, PROGRESSING)
+    previous = conditions.find(current, PROGRESSING)
+    paused = previous is not None and previous.reason == PAUSED
 
     def verdict(status: str, reason: str, message: str) -> tuple[Condition, ...]:
-        return conditions.put(found, conditions.build(found, PROGRESSING, status, reason, message, now, updated=True))
+        return conditions.put(
+            current, conditions.build(current, PROGRESSING, status, reason, message, now, updated=True)
+        )
 
-    stuck = present is not None and present.reason == TIMED_OUT
-    moving = bool(draft.created) or complete(deployment, counts) or _moved(deployment.status, counts)
-    if stuck and not deployment.spec.paused and not moving:
-        return found
+    stuck = previous is not None and previous.reason == TIMED_OUT
+    has_progress = bool(draft.created) or complete(deployment, counts) or _made_progress(deployment.status, counts)
+    if stuck and not deployment.spec.paused and not has_progress:
+        return current
     if deployment.spec.paused:
-        return found if paused else verdict("Unknown", PAUSED, "Deployment is paused")
+        return current if paused else verdict("Unknown", PAUSED, "Deployment is paused")
     if paused:
         return verdict("Unknown", RESUMED, "Deployment is resumed")
     if draft.failure is not None and draft.failure.kind == "ReplicaSet" and draft.failure.verb == "create":
@@ -137,23 +139,23 @@ def _progressing(
     if draft.created:
         return verdict("True", "NewReplicaSetCreated", f'Created new replica set "{draft.created}"')
     subject = f'ReplicaSet "{new.name}"' if new is not None else f'Deployment "{deployment.name}"'
-    if draft.found and (present is None or (present.reason == DONE and subject not in present.message)):
-        return verdict("True", "FoundNewReplicaSet", f'Found new replica set "{draft.found}"')
-    if counts.replicas == counts.updated_replicas and present is not None and present.reason == DONE:
-        return found
+    if draft.existing and (previous is None or (previous.reason == DONE and subject not in previous.message)):
+        return verdict("True", "FoundNewReplicaSet", f'Found new replica set "{draft.existing}"')
+    if counts.replicas == counts.updated_replicas and previous is not None and previous.reason == DONE:
+        return current
     if complete(deployment, counts):
         return verdict("True", DONE, f"{subject} has successfully progressed.")
-    if _moved(deployment.status, counts):
+    if _made_progress(deployment.status, counts):
         message = f"{subject} is progressing."
-        moved = conditions.build(found, PROGRESSING, "True", "ReplicaSetUpdated", message, now, updated=True)
-        return conditions.put(found, msgspec.structs.replace(moved, last_update_time=rfc3339(now)))
-    limit = _deadline(deployment, present) if present is not None else None
-    if limit is not None and now >= limit:
+        progressed = conditions.build(current, PROGRESSING, "True", "ReplicaSetUpdated", message, now, updated=True)
+        return conditions.put(current, msgspec.structs.replace(progressed, last_update_time=rfc3339(now)))
+    deadline = _deadline(deployment, previous) if previous is not None else None
+    if deadline is not None and now >= deadline:
         return verdict("False", TIMED_OUT, f"{subject} has timed out progressing.")
-    return found
+    return current
 
 
-def _moved(before: DeploymentStatus, after: DeploymentStatus) -> bool:
+def _made_progress(before: DeploymentStatus, after: DeploymentStatus) -> bool:
     """Whether the rollout made progress: more new pods, fewer old ones, more ready or available."""
     return (
         after.updated_replicas > before.updated_replicas
@@ -163,24 +165,24 @@ def _moved(before: DeploymentStatus, after: DeploymentStatus) -> bool:
     )
 
 
-def _deadline(deployment: Deployment, present: Condition) -> dt.datetime | None:
-    """When the rollout counts as stuck; None when nothing is under way."""
-    if present.reason in (DONE, TIMED_OUT, PAUSED) or not present.last_update_time:
+def _deadline(deployment: Deployment, previous: Condition) -> dt.datetime | None:
+    """Return the progress deadline, or None if no rollout is in progress."""
+    if previous.reason in (DONE, TIMED_OUT, PAUSED) or not previous.last_update_time:
         return None
-    return parse_time(present.last_update_time) + dt.timedelta(seconds=deployment.spec.progress_deadline_seconds)
+    return parse_time(previous.last_update_time) + dt.timedelta(seconds=deployment.spec.progress_deadline_seconds)
 
 
-def _look_again(deployment: Deployment, status: DeploymentStatus, now: dt.datetime, plan: Plan) -> None:
-    present = conditions.find(status.conditions, PROGRESSING)
-    if present is None or deployment.spec.paused or complete(deployment, status):
+def _requeue_at_deadline(deployment: Deployment, status: DeploymentStatus, now: dt.datetime, plan: Plan) -> None:
+    previous = conditions.find(status.conditions, PROGRESSING)
+    if previous is None or deployment.spec.paused or complete(deployment, status):
         return
-    limit = _deadline(deployment, present)
-    if limit is not None:
-        plan.again(max((limit - now).total_seconds(), 0.0) + 0.001)
+    deadline = _deadline(deployment, previous)
+    if deadline is not None:
+        plan.again(max((deadline - now).total_seconds(), 0.0) + 0.001)
 
 
 def _failure(
-    found: tuple[Condition, ...],
+    current: tuple[Condition, ...],
     new: ReplicaSet | None,
     old: Sequence[ReplicaSet],
     draft: StatusDraft,
@@ -190,12 +192,12 @@ def _failure(
     for rs in (new, *old):
         failure = conditions.find(rs.status.conditions, FAILURE) if rs is not None else None
         if failure is not None and failure.status == "True":
-            known = conditions.find(found, FAILURE)
-            if known is not None and (known.status, known.reason) == (failure.status, failure.reason):
-                return found
-            verdict = conditions.build(found, FAILURE, "True", failure.reason, failure.message, now, updated=True)
-            return conditions.put(found, verdict)
+            reported = conditions.find(current, FAILURE)
+            if reported is not None and (reported.status, reported.reason) == (failure.status, failure.reason):
+                return current
+            verdict = conditions.build(current, FAILURE, "True", failure.reason, failure.message, now, updated=True)
+            return conditions.put(current, verdict)
     if draft.failure is not None and draft.failure.kind == "ReplicaSet" and draft.failure.verb == "create":
-        verdict = conditions.build(found, FAILURE, "True", "FailedCreate", draft.failure.message, now, updated=True)
-        return conditions.put(found, verdict)
-    return conditions.drop(found, FAILURE)
+        verdict = conditions.build(current, FAILURE, "True", "FailedCreate", draft.failure.message, now, updated=True)
+        return conditions.put(current, verdict)
+    return conditions.drop(current, FAILURE)

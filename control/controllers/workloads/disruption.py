@@ -1,14 +1,14 @@
-"""Disruption budgets: how many of their pods may currently be evicted.
+"""Computes the status of PodDisruptionBudgets, which says how many pods may currently be evicted.
 
-The status has all the numbers: `expectedPods`, of which `currentHealthy` are ready, `desiredHealthy` must stay,
-`disruptionsAllowed` may go. An eviction (`control.api.writes.eviction`) decrements the last of these and notes its pod
-in `disruptedPods`; such a pod is not counted as healthy from then on, until it is gone or, when nothing came of the
-eviction, for two minutes. Every status is written only on the state it was computed from, because evictions write it
-too.
+`disruptionsAllowed` is `currentHealthy` minus `desiredHealthy`. An eviction (`control.api.writes.eviction`) decrements
+it and adds the pod to `disruptedPods`. That pod no longer counts as healthy, unless it is still not terminating after
+two minutes. Because evictions also write the status, each update is conditional on the observed resourceVersion.
 
-A percentage, or `maxUnavailable`, refers to the replicas that the pods' controllers want, not to the pods that happen
-to exist: any scalable kind provides that number, custom ones too. Pods without a controller have no such number: they
-are left out, and an event says so. Source: KEP-85, Kubernetes' disruption controller.
+Percentages and `maxUnavailable` refer to the desired replicas of the pods' controllers, and not to the existing pods.
+Any kind with a scale subresource provides that number, including custom kinds. Pods without a controller do not add to
+it, and cause a warning event.
+
+Source: KEP-85, Kubernetes' disruption controller.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from steersman.types.policy import PodDisruptionBudget
 
 NAME = "disruption-controller"
 DELETION_S = 120.0  # how long an eviction may take to become a deletion; Kubernetes' DeletionTimeout
-SCALED = (ReplicaSet, StatefulSet, ReplicationController)  # kinds that own pods and say how many
+SCALED = (ReplicaSet, StatefulSet, ReplicationController)  # pod owners whose replica counts are cached
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +39,9 @@ class View:
     """A PodDisruptionBudget, its pods and the scale of their controllers.
 
     Attributes:
-    pods: of the budget's namespace, those that it selects.
-    scales: by the uid of each controller of a pod, how many pods it wants; one without a number is absent.
-    owners: the uid that counts for each pod, by the pod's uid (a Deployment's in place of its ReplicaSet's).
+        pods: the pods that the budget selects.
+        scales: the desired replicas of each workload, by UID. Workloads without a scale are omitted.
+        owners: each pod's workload UID, by pod UID. A Deployment takes the place of its ReplicaSets.
     """
 
     budget: PodDisruptionBudget
@@ -57,8 +57,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if budget.deleting:
         return plan.result()
     pods = [pod for pod in view.pods if not pod.finished]
-    expected, desired, unmanaged = wanted(view, pods)
-    disrupted = _still_going(budget, pods, now, plan)
+    expected, desired, unmanaged = required_counts(view, pods)
+    disrupted = _pending_evictions(budget, pods, now, plan)
     healthy = sum(1 for pod in pods if pod.ready and not pod.deleting and pod.name not in disrupted)
     allowed = max(0, healthy - desired) if expected > 0 else 0
     if unmanaged:
@@ -73,14 +73,14 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         "expectedPods": expected,
         "observedGeneration": budget.metadata.generation,
     }
-    present = {name: getattr(budget.status, _SNAKE[name]) for name in status}
+    reported = {name: getattr(budget.status, _STATUS_ATTRIBUTES[name]) for name in status}
     condition = _condition(budget, allowed, now)
-    if present == status and condition is None and disrupted == budget.status.disrupted_pods:
+    if reported == status and condition is None and disrupted == budget.status.disrupted_pods:
         return plan.result()
-    gone = dict.fromkeys(budget.status.disrupted_pods.keys() - disrupted.keys())
-    patch: dict[str, Any] = {**status, "disruptedPods": {**gone, **disrupted}}
+    removed = dict.fromkeys(budget.status.disrupted_pods.keys() - disrupted.keys())
+    patch: dict[str, Any] = {**status, "disruptedPods": {**removed, **disrupted}}
     if condition is not None:
-        others = [one.to_dict() for one in budget.status.conditions if one.type != condition["type"]]
+        others = [entry.to_dict() for entry in budget.status.conditions if entry.type != condition["type"]]
         patch["conditions"] = [*others, condition]
     plan.add(
         Patch(
@@ -97,7 +97,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     return plan.result()
 
 
-_SNAKE = {
+_STATUS_ATTRIBUTES = {
     "disruptionsAllowed": "disruptions_allowed",
     "currentHealthy": "current_healthy",
     "desiredHealthy": "desired_healthy",
@@ -106,8 +106,8 @@ _SNAKE = {
 }
 
 
-def wanted(view: View, pods: list[Pod]) -> tuple[int, int, list[str]]:
-    """How many pods there should be, how many must be healthy, and which pods have no controller that gives a number."""
+def required_counts(view: View, pods: list[Pod]) -> tuple[int, int, list[str]]:
+    """Return the expected pod count, the required healthy count, and the names of pods without a controller."""
     spec = view.budget.spec
     if spec.max_unavailable is None and not isinstance(spec.min_available, str):
         return len(pods), max(0, spec.min_available or 0), []
@@ -120,35 +120,35 @@ def wanted(view: View, pods: list[Pod]) -> tuple[int, int, list[str]]:
     return expected, _scaled(spec.min_available, expected), unmanaged
 
 
-def _scaled(value: int | str, of: int) -> int:
-    """A number, or a percentage of another, rounded up."""
+def _scaled(value: int | str, total: int) -> int:
+    """Resolve a number, or a percentage of `total` rounded up."""
     if isinstance(value, int):
         return value
-    return math.ceil(int(value.removesuffix("%")) * of / 100)
+    return math.ceil(int(value.removesuffix("%")) * total / 100)
 
 
-def _still_going(budget: PodDisruptionBudget, pods: list[Pod], now: dt.datetime, plan: Plan) -> dict[str, str]:
-    """The evicted pods that have not begun to terminate yet; asks for another look when the first of them times out."""
-    kept: dict[str, str] = {}
-    here = {pod.name: pod for pod in pods}
-    for name, at in budget.status.disrupted_pods.items():
-        pod = here.get(name)
+def _pending_evictions(budget: PodDisruptionBudget, pods: list[Pod], now: dt.datetime, plan: Plan) -> dict[str, str]:
+    """Return the evicted pods that are not terminating yet, and requeue for their timeout."""
+    pending: dict[str, str] = {}
+    by_name = {pod.name: pod for pod in pods}
+    for name, evicted_at in budget.status.disrupted_pods.items():
+        pod = by_name.get(name)
         if pod is None or pod.deleting:
             continue
-        left = DELETION_S - (now - parse_time(at)).total_seconds()
-        if left <= 0:
-            about = reference(pod)
-            plan.add(RecordEvent(about, WARNING, "NotDeleted", "Pod was expected by PDB to be deleted but it wasn't"))
+        remaining_s = DELETION_S - (now - parse_time(evicted_at)).total_seconds()
+        if remaining_s <= 0:
+            pod_ref = reference(pod)
+            plan.add(RecordEvent(pod_ref, WARNING, "NotDeleted", "Pod was expected by PDB to be deleted but it wasn't"))
             continue
-        kept[name] = at
-        plan.again(left)
-    return kept
+        pending[name] = evicted_at
+        plan.again(remaining_s)
+    return pending
 
 
 def _condition(budget: PodDisruptionBudget, allowed: int, now: dt.datetime) -> dict[str, Any] | None:
-    """The condition DisruptionAllowed, when it is to be written."""
+    """Return the new DisruptionAllowed condition, or None if it is unchanged."""
     status, reason = ("True", "SufficientPods") if allowed > 0 else ("False", "InsufficientPods")
-    old = next((one for one in budget.status.conditions if one.type == "DisruptionAllowed"), None)
+    old = next((entry for entry in budget.status.conditions if entry.type == "DisruptionAllowed"), None)
     generation = budget.metadata.generation
     if old is not None and (old.status, old.reason, old.observed_generation) == (status, reason, generation):
         return None
@@ -164,7 +164,7 @@ def _condition(budget: PodDisruptionBudget, allowed: int, now: dt.datetime) -> d
 
 
 class DisruptionController(Controller[NamespacedName, View]):
-    """Looks at a budget when it, a pod that it selects or selected, or a controller of its pods changes."""
+    """Reconciles a budget when it, a pod that it selects or selected, or a workload's replica count changes."""
 
     name = NAME
     subject = "PodDisruptionBudget"
@@ -186,12 +186,12 @@ class DisruptionController(Controller[NamespacedName, View]):
             pod = new or old
             assert pod is not None
             budgets = self._budgets.list(pod.namespace)
-            if not budgets or (old is not None and new is not None and _facts(old) == _facts(new)):
+            if not budgets or (old is not None and new is not None and _budget_fields(old) == _budget_fields(new)):
                 return
             cause = self._pods.change_revision
             for budget in budgets:
                 selector = from_label_selector(budget.spec.selector)
-                if any(selector.matches(one.metadata.labels) for one in (old, new) if one is not None):
+                if any(selector.matches(version.metadata.labels) for version in (old, new) if version is not None):
                     enqueue((budget.namespace, budget.name), cause)
 
         def scale_changed(old: Any, new: Any) -> None:
@@ -212,21 +212,21 @@ class DisruptionController(Controller[NamespacedName, View]):
         pods = tuple(self._pods.list(budget.namespace, from_label_selector(budget.spec.selector)))
         scales: dict[str, int] = {}
         owners: dict[str, str] = {}
-        others: dict[str, OwnerReference] = {}
+        uncached: dict[str, OwnerReference] = {}
         for pod in pods:
-            owner, found = pod.metadata.controller, self._counted(pod)
-            if found is not None:
-                owners[pod.uid], scales[found[0]] = found[0], found[1]
+            owner, scale = pod.metadata.controller, self._cached_scale(pod)
+            if scale is not None:
+                owners[pod.uid], scales[scale[0]] = scale[0], scale[1]
             elif owner is not None and owner.kind not in self._scaled:
-                owners[pod.uid], others[owner.uid] = owner.uid, owner
-        for uid, owner in others.items():
+                owners[pod.uid], uncached[owner.uid] = owner.uid, owner
+        for uid, owner in uncached.items():
             replicas = await self._scale(owner, budget.namespace)
             if replicas is not None:
                 scales[uid] = replicas
         return View(budget, pods, scales, owners)
 
     async def _scale(self, owner: OwnerReference, namespace: str) -> int | None:
-        """How many pods an object of any other kind wants; None: it is gone, or of a kind that can't be scaled."""
+        """Read an owner's desired replicas from its scale subresource. Return None if it is gone or has none."""
         try:
             scale = await self._client.get(
                 f"{owner.api_version}/{owner.kind}", owner.name, namespace, subresource="scale"
@@ -237,22 +237,22 @@ class DisruptionController(Controller[NamespacedName, View]):
             raise
         return int(scale["spec"].get("replicas", 0)) if scale["metadata"].get("uid") == owner.uid else None
 
-    def _counted(self, pod: Pod) -> tuple[str, int] | None:
-        """The uid of the object that sets the desired number of such pods, and that number."""
+    def _cached_scale(self, pod: Pod) -> tuple[str, int] | None:
+        """Return the UID and desired replicas of a pod's workload, if that workload is cached."""
         owner = pod.metadata.controller
         if owner is None or owner.kind not in self._scaled:
             return None
-        held = self._scaled[owner.kind].get(pod.namespace, owner.name)
-        if held is None or held.uid != owner.uid:
+        workload = self._scaled[owner.kind].get(pod.namespace, owner.name)
+        if workload is None or workload.uid != owner.uid:
             return None
-        above = held.metadata.controller
-        if above is not None and above.kind == "Deployment":
-            deployment = self._deployments.get(pod.namespace, above.name)
-            if deployment is not None and deployment.uid == above.uid:
+        parent = workload.metadata.controller
+        if parent is not None and parent.kind == "Deployment":
+            deployment = self._deployments.get(pod.namespace, parent.name)
+            if deployment is not None and deployment.uid == parent.uid:
                 return deployment.uid, deployment.spec.replicas
-        return held.uid, held.spec.replicas
+        return workload.uid, workload.spec.replicas
 
 
-def _facts(pod: Pod) -> tuple[Any, ...]:
+def _budget_fields(pod: Pod) -> tuple[Any, ...]:
     """The parts of a pod that matter to a budget."""
     return pod.metadata.labels, pod.ready, pod.deleting, pod.finished

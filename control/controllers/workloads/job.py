@@ -1,18 +1,20 @@
-"""Job: run pods until enough of them have succeeded, or too many failed.
+"""The Job controller, which runs pods until enough have succeeded or too many have failed.
 
-Each pod is counted exactly once, though it may be deleted at any time. Pods carry the finalizer
-batch.kubernetes.io/job-tracking, which means "not counted yet" and keeps an ended pod's object in the store:
+Each pod is counted exactly once, even if it is deleted. The finalizer batch.kubernetes.io/job-tracking keeps a finished
+pod in the store until it is recorded:
 
-1. an ended pod's uid is written into status.uncountedTerminatedPods (an indexed success into status.completedIndexes);
-2. once the status shows that, the pod's finalizer is removed;
-3. once the pod shows no finalizer, or is gone, one write takes the uid out and adds one to the count.
+1. Its UID is added to status.uncountedTerminatedPods. An indexed success goes to status.completedIndexes instead.
+2. When the status shows that, the pod's finalizer is removed.
+3. When the finalizer or the pod is gone, a single write removes the UID and increments the counter.
 
-A crash between any two of them is recovered from by the next leader, and no pod is lost or counted twice: the runtime
-never decides on a state older than its own writes.
+After a crash between two steps, the next leader continues. No pod is lost or counted twice, because the runtime never
+reconciles from a state that is older than its own writes.
 
-A Job ends in two steps as well. The condition SuccessCriteriaMet or FailureTarget says how it will end, and its active
-pods are ended; Complete or Failed follows when no pod runs and all are counted. A Job with managedBy is left to that
-manager. Source of the rules: k8s.io/kubernetes/pkg/controller/job.
+A Job finishes in two steps. First it gets the condition SuccessCriteriaMet or FailureTarget, and its active pods are
+terminated. It gets Complete or Failed when no pod runs and all pods are counted. A Job whose managedBy names another
+controller is ignored.
+
+Source of the rules: k8s.io/kubernetes/pkg/controller/job.
 """
 
 from __future__ import annotations
@@ -81,10 +83,10 @@ class View:
     """A Job and its pods.
 
     Attributes:
-    job: what to run; None when there is none of that name any more.
-    pods: of its namespace, those that it controls and those without a controller that its selector matches.
-    orphans: those that wait to be counted by a Job of that name that is gone.
-    failure: why the last round's writes were refused.
+        job: None if the Job was deleted.
+        pods: the pods that it controls, and matching pods in its namespace that have no controller.
+        orphans: pods that still have the tracking finalizer of a deleted Job with this name.
+        failure: why a write of the previous reconcile failed.
     """
 
     job: Job | None
@@ -103,7 +105,7 @@ class Ending(NamedTuple):
 
 @dataclass(slots=True)
 class _Round:
-    """What one decision works with."""
+    """The working state of one reconcile."""
 
     job: Job
     pods: list[Pod]
@@ -112,20 +114,23 @@ class _Round:
     failure: Failure | None
     active: list[Pod] = field(default_factory=list)
     terminating: list[Pod] = field(default_factory=list)
-    succeeded: int = 0  # pods or indexes, those not written yet included
+    succeeded: int = 0  # pods or indexes, including those that are not in the status yet
     failed: int = 0
-    succeeded_indexes: set[int] = field(default_factory=set)  # indexes that succeeded
-    failed_indexes: set[int] = field(default_factory=set)  # indexes that failed for good
-    retried: dict[int, Pod] = field(default_factory=dict)  # by index to be tried again, its last failed pod
+    succeeded_indexes: set[int] = field(default_factory=set)
+    failed_indexes: set[int] = field(default_factory=set)  # these are not retried
+    retried: dict[int, Pod] = field(default_factory=dict)  # the last failed pod of each index that will be retried
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Count what ended, decide whether that is the end, and otherwise make sure that enough pods run."""
+    """Count the finished pods, and then either finish the Job or create and delete pods as needed."""
     plan, job = Plan(), view.job
     if job is not None and job.spec.managed_by not in ("", MANAGED_BY):
         return NOTHING
-    over = view.pods if job is None or job.status.finished else ()
-    for pod in (*view.orphans, *(one for one in over if job is not None and controlled_by(one, job) and tracked(one))):
+    leftover = view.pods if job is None or job.status.finished else ()
+    for pod in (
+        *view.orphans,
+        *(pod for pod in leftover if job is not None and controlled_by(pod, job) and tracked(pod)),
+    ):
         plan.add(_untrack(pod), f"remove the finalizer of pod {pod.name}: its Job has finished or was deleted")
     if job is None or job.status.finished:
         return plan.result()
@@ -136,23 +141,23 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     ending = _ending(state)
     if ending is None:
         if not job.deleting:
-            _manage(state)
+            _sync_pods(state)
         ending = _completed(state)
     else:
         _end_pods(state, ending)
-    _write(state, ending)
+    _update_status(state, ending)
     return plan.result()
 
 
 def _count_pods(state: _Round) -> None:
-    """Count pods and indexes as they are, written or not."""
+    """Count pods and indexes, including results that are not in the status yet."""
     job, pods = state.job, state.pods
     status, uncounted = job.status, _uncounted(job)
     state.active = [pod for pod in pods if pod.active]
     state.terminating = [pod for pod in pods if pod.deleting and not pod.finished]
-    fresh = [pod for pod in pods if tracked(pod) and pod.uid not in {*uncounted.succeeded, *uncounted.failed}]
-    succeeded = [pod for pod in fresh if pod.status.phase == "Succeeded"]
-    failed = [pod for pod in fresh if policies.failed(pod, job)]
+    unrecorded = [pod for pod in pods if tracked(pod) and pod.uid not in {*uncounted.succeeded, *uncounted.failed}]
+    succeeded = [pod for pod in unrecorded if pod.status.phase == "Succeeded"]
+    failed = [pod for pod in unrecorded if policies.failed(pod, job)]
     state.failed = status.failed + len(uncounted.failed)
     state.failed += sum(1 for pod in failed if policies.verdict(pod, job)[0] != policies.IGNORE)
     state.succeeded = status.succeeded + len(uncounted.succeeded) + len(succeeded)
@@ -173,38 +178,38 @@ def _uncounted(job: Job) -> UncountedTerminatedPods:
     return job.status.uncounted_terminated_pods or UncountedTerminatedPods()
 
 
-# --- how it ends ----------------------------------------------------------------------------------------------------
+# --- success and failure ---
 
 
 def _ending(state: _Round) -> Ending | None:
-    """Why the Job ends whatever still runs; None: it does not yet."""
+    """Return the outcome if the Job must end regardless of its running pods, or else None."""
     job, spec = state.job, state.job.spec
     for kind in (SUCCESS_CRITERIA_MET, FAILURE_TARGET):
         if job.status.holds(kind):
-            known = conditions.find(job.status.conditions, kind)
-            assert known is not None
-            return Ending(kind, known.reason, known.message)
+            condition = conditions.find(job.status.conditions, kind)
+            assert condition is not None
+            return Ending(kind, condition.reason, condition.message)
     for pod in state.pods:
         if policies.failed(pod, job):
-            action, why = policies.verdict(pod, job)
+            action, detail = policies.verdict(pod, job)
             if action == policies.FAIL_JOB:
-                return Ending(FAILURE_TARGET, "PodFailurePolicy", why)
+                return Ending(FAILURE_TARGET, "PodFailurePolicy", detail)
     if state.failed > spec.backoff_limit or _restarted_too_often(state):
         return Ending(FAILURE_TARGET, "BackoffLimitExceeded", "Job has reached the specified backoff limit")
-    if (left := _time_left(state)) is not None:
-        if left <= 0:
+    if (remaining_s := _time_left(state)) is not None:
+        if remaining_s <= 0:
             return Ending(FAILURE_TARGET, "DeadlineExceeded", "Job was active longer than specified deadline")
-        state.plan.again(left)
+        state.plan.again(remaining_s)
     if spec.max_failed_indexes is not None and len(state.failed_indexes) > spec.max_failed_indexes:
         message = "Job has exceeded the specified maximal number of failed indexes"
         return Ending(FAILURE_TARGET, "MaxFailedIndexesExceeded", message)
-    if (rule := policies.met(job, state.succeeded_indexes)) is not None:
+    if (rule := policies.matched_success_rule(job, state.succeeded_indexes)) is not None:
         return Ending(SUCCESS_CRITERIA_MET, "SuccessPolicy", rule)
     return None
 
 
 def _restarted_too_often(state: _Round) -> bool:
-    """With restartPolicy OnFailure, restarts of containers are what the limit counts."""
+    """Return whether container restarts have reached backoffLimit. This applies only to restartPolicy OnFailure."""
     template = msgspec.json.decode(state.job.spec.template)
     if (template.get("spec") or {}).get("restartPolicy") != "OnFailure":
         return False
@@ -219,60 +224,60 @@ def _restarted_too_often(state: _Round) -> bool:
 
 
 def _time_left(state: _Round) -> float | None:
-    """Seconds until the Job has been active for too long; None: it has no deadline, or is not active now."""
-    seconds, began = state.job.spec.active_deadline_seconds, state.job.status.start_time
+    """Return the seconds until activeDeadlineSeconds expires, or None if it is unset or the Job is suspended."""
+    seconds, start_time = state.job.spec.active_deadline_seconds, state.job.status.start_time
     if seconds is None or state.job.spec.suspend:
         return None
-    if began is None or _resumed(state.job):
+    if start_time is None or _resumed(state.job):
         return float(seconds)
-    return seconds - (state.now - parse_time(began)).total_seconds()
+    return seconds - (state.now - parse_time(start_time)).total_seconds()
 
 
 def _completed(state: _Round) -> Ending | None:
-    """Whether everything that was to be done is done; None: not yet."""
+    """Return the outcome if no pod is active and no work remains, or else None."""
     completions = state.job.spec.completions
     if state.active:
         return None
     if completions is None:
-        return _reached() if state.succeeded > 0 else None
+        return _completions_reached() if state.succeeded > 0 else None
     if state.succeeded >= completions:
-        return _reached()
+        return _completions_reached()
     if state.failed_indexes and state.succeeded + len(state.failed_indexes) >= completions:
         return Ending(FAILURE_TARGET, "FailedIndexes", "Job has failed indexes")
     return None
 
 
-def _reached() -> Ending:
+def _completions_reached() -> Ending:
     return Ending(SUCCESS_CRITERIA_MET, "CompletionsReached", "Reached expected number of succeeded pods")
 
 
 # --- pods -----------------------------------------------------------------------------------------------------------
 
 
-def _manage(state: _Round) -> None:
-    """Delete surplus pods; else create those that are missing, when no pause is due."""
+def _sync_pods(state: _Round) -> None:
+    """Delete surplus pods, or else create missing pods once the back-off has passed."""
     job, plan = state.job, state.plan
-    wanted = _wanted(state)
-    gone = surplus(job, state.active, wanted)
-    if gone:
-        for pod in gone[:BURST]:
+    desired = _desired_active(state)
+    to_delete = surplus(job, state.active, desired)
+    if to_delete:
+        for pod in to_delete[:BURST]:
             if tracked(pod):
                 plan.add(_untrack(pod))  # not a failure: it is not counted
-            plan.add(delete_pod(job, pod), f"delete pod {pod.name}: {len(state.active)} active, {wanted} desired")
+            plan.add(delete_pod(job, pod), f"delete pod {pod.name}: {len(state.active)} active, {desired} desired")
         return
-    held = len(state.terminating) if policies.replaces_only_failed(job) else 0
-    missing = wanted - held - len(state.active)
+    reserved = len(state.terminating) if policies.replaces_only_failed(job) else 0
+    missing = desired - reserved - len(state.active)
     if missing <= 0:
         return
     if job.spec.backoff_limit_per_index is None:
-        wait = policies.pause(*policies.failures_in_a_row(state.pods, job), state.now)
+        wait = policies.backoff_remaining(*policies.failures_in_a_row(state.pods, job), state.now)
         if wait > 0:
             plan.reasons.append(f"back off for {wait:.1f} s: the last pods failed")
             plan.again(wait)
             return
     pending = sum(pod.status.phase == "Pending" for pod in state.active)
     count = creatable(job, missing, pending, state.failure, plan)
-    plan.reasons.append(f"create {count} of {missing} missing pods: {wanted} desired")
+    plan.reasons.append(f"create {count} of {missing} missing pods: {desired} desired")
     if not indexed(job):
         plan.intents.extend([create_pod(job, pod_document(job))] * count)
         return
@@ -295,12 +300,11 @@ def _end_pods(state: _Round, ending: Ending) -> None:
             state.plan.add(delete_pod(state.job, pod), f"delete pod {pod.name}: {ending.message}")
 
 
-def _wanted(state: _Round) -> int:
-    """How many pods should be active."""
+def _desired_active(state: _Round) -> int:
     spec = state.job.spec
     if spec.suspend:
         return 0
-    if spec.completions is None:  # the first success says that the work is done: the others end by themselves
+    if spec.completions is None:  # a work queue: after the first success, the other pods are expected to exit
         return len(state.active) if state.succeeded > 0 else spec.parallelism
     return max(min(spec.completions - state.succeeded - len(state.failed_indexes), spec.parallelism), 0)
 
@@ -313,10 +317,10 @@ def _untrack(pod: Pod) -> Patch:
 # --- status ---------------------------------------------------------------------------------------------------------
 
 
-def _write(state: _Round, ending: Ending | None) -> None:
-    """Count, and update the status."""
+def _update_status(state: _Round, ending: Ending | None) -> None:
+    """Advance the counting of finished pods, and update the status."""
     job, plan, now = state.job, state.plan, state.now
-    uncounted, counted = _count(state, ending)
+    uncounted, counted = _advance_counting(state, ending)
     status = JobStatus(
         active=len(state.active),
         ready=sum(1 for pod in state.active if pod.ready),
@@ -331,47 +335,50 @@ def _write(state: _Round, ending: Ending | None) -> None:
         conditions=job.status.conditions,
     )
     if ending is not None:
-        over = not (state.active or state.terminating or uncounted.succeeded or uncounted.failed)
-        over = over and not any(tracked(pod) for pod in state.pods)
-        status = _ended(state, status, ending, over)
+        is_final = not (state.active or state.terminating or uncounted.succeeded or uncounted.failed)
+        is_final = is_final and not any(tracked(pod) for pod in state.pods)
+        status = _with_ending(state, status, ending, is_final)
     elif not job.deleting:
         status = msgspec.structs.replace(status, conditions=_suspension(job, now, plan))
     if status != job.status:
         plan.add(UpdateStatus(Job, job.name, _document(status), job.namespace, uid=job.uid))
 
 
-def _count(state: _Round, ending: Ending | None) -> tuple[UncountedTerminatedPods, tuple[int, int]]:
-    """One step of counting for each pod that ended: the uids not counted yet, and how many are counted now."""
+def _advance_counting(state: _Round, ending: Ending | None) -> tuple[UncountedTerminatedPods, tuple[int, int]]:
+    """Take the next counting step for each finished pod.
+
+    Returns the new uncountedTerminatedPods, and the amounts to add to status.succeeded and status.failed.
+    """
     job, plan = state.job, state.plan
     before = _uncounted(job)
-    held = {pod.uid: pod for pod in state.pods if tracked(pod)}
+    tracked_pods = {pod.uid: pod for pod in state.pods if tracked(pod)}
     succeeded, failed = list(before.succeeded), list(before.failed)
-    kept = [[uid for uid in uids if uid in held] for uids in (succeeded, failed)]
-    counted = (len(succeeded) - len(kept[0]), len(failed) - len(kept[1]))
-    for uid in (*kept[0], *kept[1]):
-        plan.add(_untrack(held[uid]), f"pod {held[uid].name} is counted as finished")
-    written = job_indexes.parse(job.status.completed_indexes, job.spec.completions or 0)
-    known = {*succeeded, *failed}
+    uncounted = [[uid for uid in uids if uid in tracked_pods] for uids in (succeeded, failed)]
+    counted = (len(succeeded) - len(uncounted[0]), len(failed) - len(uncounted[1]))
+    for uid in (*uncounted[0], *uncounted[1]):
+        plan.add(_untrack(tracked_pods[uid]), f"pod {tracked_pods[uid].name} is counted as finished")
+    recorded_indexes = job_indexes.parse(job.status.completed_indexes, job.spec.completions or 0)
+    recorded = {*succeeded, *failed}
     retried = {pod.uid for pod in state.retried.values()} if ending is None and not job.deleting else set()
-    for uid, pod in held.items():
-        if uid in known or len(kept[0]) + len(kept[1]) >= BURST:
+    for uid, pod in tracked_pods.items():
+        if uid in recorded or len(uncounted[0]) + len(uncounted[1]) >= BURST:
             continue
         if pod.status.phase == "Succeeded":
             if not indexed(job):
-                kept[0].append(uid)
-            elif (index := index_of(pod)) in written or index not in state.succeeded_indexes:
+                uncounted[0].append(uid)
+            elif (index := index_of(pod)) in recorded_indexes or index not in state.succeeded_indexes:
                 plan.add(_untrack(pod), f"pod {pod.name} is counted as succeeded")
             continue
         has_failed = policies.failed(pod, job)
         if has_failed and uid in retried:
-            continue  # its successor will say how often the index failed
+            continue  # keep it until its replacement carries the index's failure count
         if has_failed and policies.verdict(pod, job)[0] == policies.IGNORE:
             plan.add(_untrack(pod), f"the failure of pod {pod.name} is ignored by policy")
         elif has_failed or (ending is not None and ending.type == FAILURE_TARGET):
-            kept[1].append(uid)
+            uncounted[1].append(uid)
         elif ending is not None or job.deleting:
             plan.add(_untrack(pod), f"stop tracking pod {pod.name}: its Job is ending")
-    return UncountedTerminatedPods(succeeded=tuple(kept[0]), failed=tuple(kept[1])), counted
+    return UncountedTerminatedPods(succeeded=tuple(uncounted[0]), failed=tuple(uncounted[1])), counted
 
 
 def _resumed(job: Job) -> bool:
@@ -386,46 +393,46 @@ def _start_time(state: _Round) -> str | None:
     return rfc3339(state.now)
 
 
-def _ended(state: _Round, status: JobStatus, ending: Ending, over: bool) -> JobStatus:
-    """The status with the condition that says how the Job will end and, once all is over, the one that says it has ended."""
+def _with_ending(state: _Round, status: JobStatus, ending: Ending, is_final: bool) -> JobStatus:
+    """Add the condition that announces the outcome. With `is_final`, also add Complete or Failed."""
     job, now = state.job, state.now
     reason, message = ending.reason, ending.message
-    found = status.conditions
+    updated = status.conditions
     if not job.status.holds(ending.type):
-        found = conditions.put(found, _condition(found, ending.type, "True", reason, message, now))
-    if not over:
-        return msgspec.structs.replace(status, conditions=found)
+        updated = conditions.put(updated, _condition(updated, ending.type, "True", reason, message, now))
+    if not is_final:
+        return msgspec.structs.replace(status, conditions=updated)
     kind = "Complete" if ending.type == SUCCESS_CRITERIA_MET else "Failed"
-    found = conditions.put(found, _condition(found, kind, "True", reason, message, now))
+    updated = conditions.put(updated, _condition(updated, kind, "True", reason, message, now))
     if kind == "Complete":
         state.plan.add(RecordEvent(reference(job), NORMAL, "Completed", "Job completed"))
-        return msgspec.structs.replace(status, conditions=found, completion_time=rfc3339(now))
+        return msgspec.structs.replace(status, conditions=updated, completion_time=rfc3339(now))
     state.plan.add(RecordEvent(reference(job), WARNING, reason, message))
-    return msgspec.structs.replace(status, conditions=found)
+    return msgspec.structs.replace(status, conditions=updated)
 
 
 def _suspension(job: Job, now: dt.datetime, plan: Plan) -> tuple[Condition, ...]:
-    """The conditions with whether the Job is suspended; a Job that never was gets no such condition."""
-    found = job.status.conditions
+    """Return the conditions with Suspended up to date. A Job that was never suspended has no such condition."""
+    updated = job.status.conditions
     if job.spec.suspend == job.status.holds("Suspended"):
-        return found
+        return updated
     if job.spec.suspend:
         verdict, reason, message, event = "True", "JobSuspended", "Job suspended", "Suspended"
     else:
         verdict, reason, message, event = "False", "JobResumed", "Job resumed", "Resumed"
     plan.add(RecordEvent(reference(job), NORMAL, event, message))
-    return conditions.put(found, _condition(found, "Suspended", verdict, reason, message, now))
+    return conditions.put(updated, _condition(updated, "Suspended", verdict, reason, message, now))
 
 
 def _condition(
-    present: Sequence[Condition], kind: str, status: str, reason: str, message: str, now: dt.datetime
+    existing: Sequence[Condition], kind: str, status: str, reason: str, message: str, now: dt.datetime
 ) -> Condition:
-    built = conditions.build(present, kind, status, reason, message, now)
+    built = conditions.build(existing, kind, status, reason, message, now)
     return msgspec.structs.replace(built, last_probe_time=rfc3339(now))
 
 
 def _document(status: JobStatus) -> dict[str, Any]:
-    """Every field that is ours, with null for the absent ones, so that the patch removes them."""
+    """Serialize the status. Absent fields are null, so that the merge patch removes them."""
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     document: dict[str, Any] = {
         "active": status.active or None,
@@ -448,7 +455,7 @@ def _document(status: JobStatus) -> dict[str, Any]:
 
 
 class JobController(Controller[NamespacedName, View]):
-    """Looks at a Job when it or one of its pods changes, and at pods that wait for a Job that is gone."""
+    """Reconciles a Job when it or one of its pods changes, and releases the pods of deleted Jobs."""
 
     name = NAME
     subject = "Job"
@@ -469,7 +476,7 @@ class JobController(Controller[NamespacedName, View]):
 
         self._pods.cache.subscribe(orphaned)
 
-    def _is_wanted(self, pod: Pod) -> bool:
+    def _is_adoptable(self, pod: Pod) -> bool:
         """Whether a Job would adopt a pod."""
         jobs = (job for job in self._jobs.list(pod.namespace) if not job.deleting)
         return any(selector_of(job).matches(pod.metadata.labels) for job in jobs)
@@ -478,16 +485,16 @@ class JobController(Controller[NamespacedName, View]):
         job = self._jobs.get(*key)
         waiting = self._pods.cache.by_index("job", "/".join(key))
         if job is None:
-            orphans = tuple(pod for pod in waiting if key[1] or not self._is_wanted(pod))
+            orphans = tuple(pod for pod in waiting if key[1] or not self._is_adoptable(pod))
             return View(None, orphans=orphans, failure=failure)
         orphans = tuple(pod for pod in waiting if not controlled_by(pod, job))
         return View(job, self._pods.of(job), orphans, failure)
 
 
 def waiting_for(pod: Pod) -> tuple[str, ...]:
-    """The index "job" of a cache of pods: the Job that has yet to count a pod, as "namespace/name".
+    """Index a pod by the Job that has yet to count it, as "namespace/name".
 
-    The name is NO_JOB for a pod that was taken from its Job, as `--cascade=orphan` does.
+    The name is NO_JOB for an orphaned pod, for example after `--cascade=orphan`.
     """
     if not tracked(pod):
         return ()

@@ -9,7 +9,7 @@ INDEX_LIMIT: Final = 10_000_000  # indexes of one Job that have ended: the set t
 
 
 def spans(text: str | None, limit: int) -> list[range]:
-    """The indexes below `limit` that a string names: an elastic Job may have shrunk since it was written."""
+    """Parse index ranges. Drop indexes from `limit` upwards, because an elastic Job may have shrunk."""
     parts = (part.partition("-") for part in (text or "").split(","))
     return [
         range(int(first), min(int(last or first) + 1, limit))
@@ -19,7 +19,7 @@ def spans(text: str | None, limit: int) -> list[range]:
 
 
 def parse(text: str | None, limit: int) -> set[int]:
-    """As `spans`, as a set. Raises ValueError: there are too many."""
+    """Parse the indexes below `limit` into a set. Raise ValueError if there are more than INDEX_LIMIT."""
     ranges = spans(text, limit)
     if sum(map(len, ranges)) > INDEX_LIMIT:
         raise ValueError(f"the status lists more than {INDEX_LIMIT} indexes")

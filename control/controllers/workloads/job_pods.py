@@ -1,8 +1,9 @@
-"""The pods of a Job: what they look like, which indexes they stand for, and which of them are surplus.
+"""Builds a Job's pods, assigns their completion indexes, and selects surplus pods.
 
-An indexed pod has its index as an annotation, a label, the variable JOB_COMPLETION_INDEX and the end of its host name.
-A Job that limits failures for each index has each pod say how often its index failed before; the last failed pod of an
-index is therefore kept (its finalizer stays) until a pod that says so has taken its place.
+An indexed pod has its index in an annotation, a label, the variable JOB_COMPLETION_INDEX and its hostname.
+
+With backoffLimitPerIndex, each pod has an annotation that counts the earlier failures of its index. The last failed pod
+of an index therefore keeps its finalizer until a replacement carries the count forward.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ INDEX_VARIABLE = "JOB_COMPLETION_INDEX"
 
 
 def tracked(pod: Pod) -> bool:
-    """Whether the pod's end is still to be counted."""
+    """Return whether a pod still has the tracking finalizer."""
     return FINALIZER in pod.metadata.finalizers
 
 
@@ -50,7 +51,7 @@ def is_stopped(pod: Pod) -> bool:
 
 
 def index_of(pod: Pod) -> int | None:
-    """The completion index that the pod stands for."""
+    """Return a pod's completion index, if it has one."""
     text = pod.metadata.annotations.get(INDEX, "")
     return int(text) if text.isdecimal() else None
 
@@ -64,22 +65,22 @@ def indexes_of(pods: Iterable[Pod]) -> set[int]:
 
 
 def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None) -> dict[str, Any]:
-    """The pod that the template describes, for an index of an indexed Job; `replaced` is the one that failed at it before."""
+    """Build a pod from the Job's template. `replaced` is the last failed pod of the same index."""
     template = msgspec.json.decode(job.spec.template)
     meta, spec = template.get("metadata") or {}, template.get("spec") or {}
-    kept = {key: dict(meta[key]) for key in ("labels", "annotations") if meta.get(key)}
+    metadata = {key: dict(meta[key]) for key in ("labels", "annotations") if meta.get(key)}
     finalizers = [name for name in meta.get("finalizers", ()) if name != FINALIZER]
     base = f"{job.name[: GENERATED_BASE_MAX - 1]}-"
     if index is not None:
-        number = f"-{index}-"
-        base = job.name[: GENERATED_BASE_MAX - len(number)] + number
-        kept.setdefault("labels", {})[INDEX] = str(index)
-        kept.setdefault("annotations", {})[INDEX] = str(index)
+        suffix = f"-{index}-"
+        base = job.name[: GENERATED_BASE_MAX - len(suffix)] + suffix
+        metadata.setdefault("labels", {})[INDEX] = str(index)
+        metadata.setdefault("annotations", {})[INDEX] = str(index)
         if job.spec.backoff_limit_per_index is not None:
             failures, ignored = next_failures(replaced, job)
-            kept["annotations"][FAILURES] = str(failures)
+            metadata["annotations"][FAILURES] = str(failures)
             if ignored:
-                kept["annotations"][IGNORED_FAILURES] = str(ignored)
+                metadata["annotations"][IGNORED_FAILURES] = str(ignored)
         spec["hostname"] = f"{job.name}-{index}"
         for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
             _set_index_variable(container)
@@ -87,7 +88,7 @@ def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
-            **kept,
+            **metadata,
             "generateName": base,
             "namespace": job.namespace,
             "finalizers": [*finalizers, FINALIZER],
@@ -99,7 +100,7 @@ def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None
 
 def _set_index_variable(container: dict[str, Any]) -> None:
     variables = container.setdefault("env", [])
-    if not any(one.get("name") == INDEX_VARIABLE for one in variables):
+    if not any(variable.get("name") == INDEX_VARIABLE for variable in variables):
         source = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{INDEX}']"}}
         variables.append({"name": INDEX_VARIABLE, "valueFrom": source})
 
@@ -110,7 +111,7 @@ def _count(pod: Pod, annotation: str) -> int:
 
 
 def next_failures(replaced: Pod | None, job: Job) -> tuple[int, int]:
-    """How often an index failed once this pod of it has: failures that count, and ignored ones."""
+    """Return an index's counted and ignored failures, including the failure of `replaced`."""
     if replaced is None:
         return 0, 0
     counted, ignored = _count(replaced, FAILURES), _count(replaced, IGNORED_FAILURES)
@@ -129,8 +130,8 @@ def index_failed(pod: Pod, job: Job) -> bool:
 
 
 def last_failures(pods: Iterable[Pod], job: Job, excluded: set[int]) -> dict[int, Pod]:
-    """The last failed pod of each index that is to be tried again: neither `excluded` nor taken by an active pod."""
-    found: dict[int, Pod] = {}
+    """Return the last failed pod of each index that is not `excluded`."""
+    latest: dict[int, Pod] = {}
 
     def rank(pod: Pod) -> tuple[int, dt.datetime]:
         return _count(pod, FAILURES) + _count(pod, IGNORED_FAILURES), policies.ended_at(pod)
@@ -139,43 +140,43 @@ def last_failures(pods: Iterable[Pod], job: Job, excluded: set[int]) -> dict[int
         index = index_of(pod)
         if index is None or index in excluded or index >= (job.spec.completions or 0) or not policies.failed(pod, job):
             continue
-        if index not in found or rank(found[index]) <= rank(pod):
-            found[index] = pod
-    return found
+        if index not in latest or rank(latest[index]) <= rank(pod):
+            latest[index] = pod
+    return latest
 
 
 def next_indexes(
     job: Job, count: int, taken: set[int], failures: Mapping[int, Pod], now: dt.datetime
 ) -> tuple[list[int], float | None]:
-    """The lowest free indexes, at most `count`; and seconds until one of the other, failed indexes may be tried again."""
-    found: list[int] = []
+    """Return up to `count` of the lowest free indexes, and the seconds until a skipped index's back-off ends."""
+    indexes: list[int] = []
     soonest: float | None = None
     for index in range(job.spec.completions or 0):
-        if len(found) == count:
+        if len(indexes) == count:
             break
         if index in taken:
             continue
         if (last := failures.get(index)) is not None:
-            wait = policies.pause(sum(next_failures(last, job)), policies.ended_at(last), now)
+            wait = policies.backoff_remaining(sum(next_failures(last, job)), policies.ended_at(last), now)
             if wait > 0:
                 soonest = wait if soonest is None else min(soonest, wait)
                 continue
-        found.append(index)
-    return found, soonest
+        indexes.append(index)
+    return indexes, soonest
 
 
-def surplus(job: Job, active: Sequence[Pod], wanted: int) -> list[Pod]:
-    """The active pods to delete: those without an index of their own, and the least needed ones above `wanted`."""
+def surplus(job: Job, active: Sequence[Pod], desired: int) -> list[Pod]:
+    """Select pods to delete: those with an invalid or duplicate index, and the lowest ranked above `desired`."""
     ranked = sorted(active, key=lambda pod: deletion_rank(pod, {}))
-    gone: list[Pod] = []
+    to_delete: list[Pod] = []
     if indexed(job):
-        held: set[int] = set()
+        seen_indexes: set[int] = set()
         for pod in reversed(ranked):  # of two with one index, the more advanced one stays
             index = index_of(pod)
-            if index is None or index >= (job.spec.completions or 0) or index in held:
-                gone.append(pod)
+            if index is None or index >= (job.spec.completions or 0) or index in seen_indexes:
+                to_delete.append(pod)
             else:
-                held.add(index)
-    names = {pod.name for pod in gone}
-    rest = [pod for pod in ranked if pod.name not in names]
-    return gone + rest[: max(len(rest) - wanted, 0)]
+                seen_indexes.add(index)
+    names = {pod.name for pod in to_delete}
+    remaining = [pod for pod in ranked if pod.name not in names]
+    return to_delete + remaining[: max(len(remaining) - desired, 0)]

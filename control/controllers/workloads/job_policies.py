@@ -1,8 +1,9 @@
 """Applies a Job's failure policy, success policy and back-off to its finished pods.
 
-All are read from the pods that exist, and nothing is kept in memory: a new leader reaches the same decisions. Deleting
-a Job's failed pods by hand shortens the pause, but never changes the counts, which are in the status. Source of the
-rules: k8s.io/kubernetes/pkg/controller/job, KEP-3329, KEP-3850, KEP-3998.
+Decisions depend only on the existing pods, so a new leader reaches the same ones. Deleting failed pods by hand shortens
+the back-off, but does not change the counts, which are in the Job's status.
+
+Source of the rules: k8s.io/kubernetes/pkg/controller/job, KEP-3329, KEP-3850, KEP-3998.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ COUNT, FAIL_INDEX, FAIL_JOB, IGNORE = "Count", "FailIndex", "FailJob", "Ignore"
 
 
 def failed(pod: Pod, job: Job) -> bool:
-    """Whether the pod counts as failed.
+    """Return whether a pod counts as failed.
 
-    One that is being deleted counts as failed when it is to be replaced at once (podReplacementPolicy
-    TerminatingOrFailed), and in any case when its end is confirmed: only a finalizer keeps the object then.
+    With podReplacementPolicy TerminatingOrFailed, a terminating pod counts at once. Otherwise it counts when its
+    termination is confirmed, and only a finalizer keeps the object.
     """
     if pod.status.phase in ("Failed", "Succeeded") or not pod.deleting:
         return pod.status.phase == "Failed"
@@ -33,58 +34,58 @@ def failed(pod: Pod, job: Job) -> bool:
 
 
 def replaces_only_failed(job: Job) -> bool:
-    """Whether a pod's place stays taken until it has ended."""
+    """Return whether a terminating pod is replaced only after it has fully terminated."""
     return job.spec.pod_replacement_policy == "Failed"
 
 
 def verdict(pod: Pod, job: Job) -> tuple[str, str]:
-    """What the failure policy says of a failed pod: the action (Count when no rule fits), and why, for FailJob."""
+    """Return the failure policy's action for a failed pod, and a message. The action is Count if no rule matches."""
     policy = job.spec.pod_failure_policy
     for number, rule in enumerate(policy.rules if policy is not None else ()):
-        if (why := _fits(pod, rule)) is not None:
-            return rule.action, f"{why} matching {rule.action} rule at index {number}"
+        if (detail := _describe_match(pod, rule)) is not None:
+            return rule.action, f"{detail} matching {rule.action} rule at index {number}"
     return COUNT, ""
 
 
-def _fits(pod: Pod, rule: PodFailurePolicyRule) -> str | None:
-    """Which part of a pod a rule is about; None: it does not fit the pod."""
+def _describe_match(pod: Pod, rule: PodFailurePolicyRule) -> str | None:
+    """Describe how a pod matches a rule, or return None if it does not."""
     if rule.on_exit_codes is not None:
         for status in (*pod.status.container_statuses, *pod.status.init_container_statuses):
             if (code := _exit_code(status, rule.on_exit_codes)) is not None:
                 return f"Container {status.name} for pod {pod.key} failed with exit code {code}"
         return None
-    for wanted in rule.on_pod_conditions:
-        condition = pod.condition(wanted.type)
-        if condition is not None and condition.status == wanted.status:
-            return f"Pod {pod.key} has condition {wanted.type}"
+    for requirement in rule.on_pod_conditions:
+        condition = pod.condition(requirement.type)
+        if condition is not None and condition.status == requirement.status:
+            return f"Pod {pod.key} has condition {requirement.type}"
     return None
 
 
-def _exit_code(status: ContainerStatus, wanted: PodFailurePolicyOnExitCodes) -> int | None:
-    """The exit code of a container that failed with one of the codes that are asked for."""
+def _exit_code(status: ContainerStatus, requirement: PodFailurePolicyOnExitCodes) -> int | None:
+    """Return a failed container's exit code if it matches the requirement."""
     ended = status.state.terminated
-    if ended is None or ended.exit_code == 0 or wanted.container_name not in ("", status.name):
+    if ended is None or ended.exit_code == 0 or requirement.container_name not in ("", status.name):
         return None
-    return ended.exit_code if (ended.exit_code in wanted.values) == (wanted.operator == "In") else None
+    return ended.exit_code if (ended.exit_code in requirement.values) == (requirement.operator == "In") else None
 
 
-def met(job: Job, succeeded: set[int]) -> str | None:
-    """Which rule of the success policy holds, as a sentence; None: none does."""
+def matched_success_rule(job: Job, succeeded: set[int]) -> str | None:
+    """Return a message that names the first satisfied rule of the success policy, or None."""
     policy = job.spec.success_policy
     for number, rule in enumerate(policy.rules if policy is not None else ()):
         if rule.succeeded_indexes is None:
-            there, needed = len(succeeded), rule.succeeded_count or 0
+            achieved, needed = len(succeeded), rule.succeeded_count or 0
         else:
             spans, indexes = job_indexes.spans(rule.succeeded_indexes, job.spec.completions or 0), sorted(succeeded)
-            there = sum(bisect_left(indexes, span.stop) - bisect_left(indexes, span.start) for span in spans if span)
+            achieved = sum(bisect_left(indexes, span.stop) - bisect_left(indexes, span.start) for span in spans if span)
             needed = rule.succeeded_count or sum(map(len, spans))
-        if there >= needed:
+        if achieved >= needed:
             return f"Matched rules at index {number}"
     return None
 
 
 def ended_at(pod: Pod) -> dt.datetime:
-    """When the pod ended: its last container, or its readiness, or its deletion, whichever is known first."""
+    """Return when a pod ended: its last container exit, or else its loss of readiness, deletion or creation."""
     times = [
         status.state.terminated.finished_at
         for status in pod.status.container_statuses
@@ -101,8 +102,8 @@ def ended_at(pod: Pod) -> dt.datetime:
     return parse_time(pod.metadata.creation_timestamp)
 
 
-def pause(failures: int, last: dt.datetime | None, now: dt.datetime) -> float:
-    """Seconds until another pod may be made, after so many failures in a row; 0: now."""
+def backoff_remaining(failures: int, last: dt.datetime | None, now: dt.datetime) -> float:
+    """Return the seconds of back-off that remain after consecutive failures."""
     if failures == 0 or last is None:
         return 0.0
     wait = min(BACKOFF_FIRST_S * 2.0 ** min(failures - 1, 16), BACKOFF_MAX_S)
@@ -110,9 +111,9 @@ def pause(failures: int, last: dt.datetime | None, now: dt.datetime) -> float:
 
 
 def failures_in_a_row(pods: Iterable[Pod], job: Job) -> tuple[int, dt.datetime | None]:
-    """How many pods failed since the last that succeeded, and when the last of them did.
+    """Return the number of failures since the last success, and the time of the last failure.
 
-    One that was deleted causes no pause, though it counts as failed: there is no sign that its program is at fault.
+    A deleted pod counts as failed elsewhere, but causes no back-off, because its program may not be at fault.
     """
     ended = [pod for pod in pods if pod.finished and not pod.deleting]
     count, last = 0, None

@@ -1,9 +1,11 @@
-"""HorizontalPodAutoscaler: every `SYNC_S`, measure, decide (`control.autoscale`), set the target's scale, and say why.
+"""The HorizontalPodAutoscaler controller, which reads metrics and scales each target every `SYNC_S`.
 
-Any kind with a scale subresource can be a target, custom ones too. Metrics are queried concurrently; an unanswered
-query is a metric without a number, never a zero. Two autoscalers of the same pods would fight: both then stop, and say
-so. What earlier rounds recommended is kept here in memory and starts empty with a new leader: scaling down then waits
-its full window again.
+`control.autoscale` computes the replica count. Any kind with a scale subresource can be a target, including custom
+kinds. Metrics are queried concurrently, and a failed query counts as a missing value, never as zero. If two autoscalers
+select the same pods, both stop scaling and report AmbiguousSelector.
+
+Earlier recommendations are kept only in memory. After a leader change, scaling down waits for the full stabilization
+window again.
 """
 
 from __future__ import annotations
@@ -50,11 +52,11 @@ class View:
     """An autoscaler with its target's scale, its measurements and its history.
 
     Attributes:
-    scale: the target's; None: `problem` says why it could not be read.
-    measured: for each metric.
-    history: what earlier rounds left; None: this is the first.
-    unclear: why it is not clear which pods are this autoscaler's: an event's reason, a condition's reason, a message.
-    refused: why the target's scale could not be changed in the last round.
+        scale: the target's scale. If it could not be read, this is None and `problem` has the error.
+        measured: a measurement for each metric in the spec.
+        history: earlier recommendations and scaling events. None in the first round.
+        selector_problem: for a missing, invalid or ambiguous selector: the event reason, condition reason and message.
+        scale_error: why the previous round could not update the target's scale.
     """
 
     autoscaler: HorizontalPodAutoscaler
@@ -62,37 +64,40 @@ class View:
     problem: str = ""
     measured: tuple[Measurement, ...] = ()
     history: History | None = None
-    unclear: tuple[str, str, str] | None = None
-    refused: str = ""
+    selector_problem: tuple[str, str, str] | None = None
+    scale_error: str = ""
     sync_s: float = SYNC_S
 
 
 def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
-    """Decide, as intents; with what the next round must know."""
+    """Return the intents for an autoscaler, and the history for its next round."""
     plan = Plan()
     plan.again(view.sync_s)
-    about, autoscaler = reference(view.autoscaler), view.autoscaler
+    event_ref, autoscaler = reference(view.autoscaler), view.autoscaler
     if autoscaler.deleting:
         return Result(), view.history
     if view.scale is None:
         message = f"the HPA controller was unable to get the target's current scale: {view.problem}"
-        plan.add(RecordEvent(about, WARNING, "FailedGetScale", view.problem))
-        _write_status(view, _unmoved(view, Condition("AbleToScale", False, "FailedGetScale", message)), now, plan)
+        plan.add(RecordEvent(event_ref, WARNING, "FailedGetScale", view.problem))
+        _write_status(view, _unchanged(view, Condition("AbleToScale", False, "FailedGetScale", message)), now, plan)
         return plan.result(), view.history
-    if view.unclear is not None:
-        event, reason, message = view.unclear
-        plan.add(RecordEvent(about, WARNING, event, message))
+    if view.selector_problem is not None:
+        event, reason, message = view.selector_problem
+        plan.add(RecordEvent(event_ref, WARNING, event, message))
         inactive = Condition("ScalingActive", False, reason, message)
-        _write_status(view, _unmoved(view, GOT_SCALE, inactive), now, plan)
+        _write_status(view, _unchanged(view, GOT_SCALE, inactive), now, plan)
         return plan.result(), view.history
     outcome = evaluate(autoscaler, view.scale, view.measured, view.history, now)
     for problem in outcome.problems:
-        plan.add(RecordEvent(about, WARNING, problem.reason, problem.message))
-    if any(one.type == "ScalingActive" and not one.status for one in outcome.conditions) and outcome.problems:
+        plan.add(RecordEvent(event_ref, WARNING, problem.reason, problem.message))
+    if (
+        any(condition.type == "ScalingActive" and not condition.status for condition in outcome.conditions)
+        and outcome.problems
+    ):
         count = f"{len(outcome.problems)} invalid out of {len(autoscaler.spec.metrics)}"
         first = outcome.problems[0]
         message = f"invalid metrics ({count}), first error is: failed to get {first.value}: {first.message}"
-        plan.add(RecordEvent(about, WARNING, "FailedComputeMetricsReplicas", message))
+        plan.add(RecordEvent(event_ref, WARNING, "FailedComputeMetricsReplicas", message))
     if outcome.replicas is not None:
         target = autoscaler.spec.scale_target_ref
         plan.add(
@@ -103,40 +108,42 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
                 autoscaler.namespace,
                 subresource="scale",
                 done=RecordEvent(
-                    about, NORMAL, "SuccessfulRescale", f"New size: {outcome.replicas}; reason: {outcome.why}"
+                    event_ref, NORMAL, "SuccessfulRescale", f"New size: {outcome.replicas}; reason: {outcome.why}"
                 ),
                 failed=RecordEvent(
-                    about, WARNING, "FailedRescale", f"New size: {outcome.replicas}; reason: {outcome.why}; error: "
+                    event_ref, WARNING, "FailedRescale", f"New size: {outcome.replicas}; reason: {outcome.why}; error: "
                 ),
             ),
             f"{view.scale.spec_replicas} -> {outcome.replicas}: {outcome.why}",
         )
-        if view.refused:
-            message = f"the HPA controller was unable to update the target scale: {view.refused}"
-            refused = Condition("AbleToScale", False, "FailedUpdateScale", message)
-            others = (one for one in outcome.conditions if one.type != refused.type)
-            outcome = replace(outcome, conditions=(refused, *others))
+        if view.scale_error:
+            message = f"the HPA controller was unable to update the target scale: {view.scale_error}"
+            failed = Condition("AbleToScale", False, "FailedUpdateScale", message)
+            others = (condition for condition in outcome.conditions if condition.type != failed.type)
+            outcome = replace(outcome, conditions=(failed, *others))
     _write_status(view, outcome, now, plan)
     return plan.result(), outcome.history
 
 
-def _unmoved(view: View, *why: Condition) -> Outcome:
-    """The result when a condition prevents any decision."""
-    return Outcome(None, view.autoscaler.status.desired_replicas, conditions=why)
+def _unchanged(view: View, *reasons: Condition) -> Outcome:
+    """Return an outcome that keeps the replica count and only sets conditions."""
+    return Outcome(None, view.autoscaler.status.desired_replicas, conditions=reasons)
 
 
 def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) -> None:
     autoscaler = view.autoscaler
     status = autoscaler.status
-    held: Sequence[Any] = status.conditions
-    for wanted in outcome.conditions:
-        state = "True" if wanted.status else "False"
-        held = conditions.put(held, conditions.build(held, wanted.type, state, wanted.reason, wanted.message, now))
+    updated: Sequence[Any] = status.conditions
+    for condition in outcome.conditions:
+        state = "True" if condition.status else "False"
+        updated = conditions.put(
+            updated, conditions.build(updated, condition.type, state, condition.reason, condition.message, now)
+        )
     document: dict[str, Any] = {
         "observedGeneration": autoscaler.metadata.generation or None,  # the API counts none for this kind
         "currentReplicas": view.scale.spec_replicas if view.scale is not None else status.current_replicas,
         "desiredReplicas": outcome.desired,
-        "conditions": conditions.documents(held),
+        "conditions": conditions.documents(updated),
         "currentMetrics": list(outcome.metrics) or None,
     }
     if outcome.replicas is not None:
@@ -152,8 +159,8 @@ def kind_of(target: CrossVersionObjectReference) -> str:
 def metrics_info(pod: Pod, resource: str) -> PodMetricsInfo:
     """The parts of a pod that the calculation needs."""
     condition = pod.condition("Ready")
-    restartable = tuple(c for c in pod.spec.init_containers if c.restart_policy == "Always")
-    whole = pod.spec.resources.requests
+    sidecars = tuple(c for c in pod.spec.init_containers if c.restart_policy == "Always")
+    pod_requests = pod.spec.resources.requests
     return PodMetricsInfo(
         pod.name,
         pod.status.phase,
@@ -163,8 +170,8 @@ def metrics_info(pod: Pod, resource: str) -> PodMetricsInfo:
         if condition is not None and condition.last_transition_time
         else None,
         parse_time(pod.status.start_time) if pod.status.start_time else None,
-        {c.name: _request(c.resources.requests, resource) for c in (*pod.spec.containers, *restartable)},
-        _request(whole, resource),
+        {c.name: _request(c.resources.requests, resource) for c in (*pod.spec.containers, *sidecars)},
+        _request(pod_requests, resource),
     )
 
 
@@ -173,7 +180,7 @@ def _request(requests: Mapping[str, Any], resource: str) -> int | None:
 
 
 async def _no_adapters(_group: str, _versions: Sequence[str], _path: str) -> None:
-    """Where there are no APIServices there are no adapters."""
+    """Report that no adapter exists. This is the default without APIServices."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,10 +188,10 @@ class Options:
     """The metric sources that this controller needs.
 
     Attributes:
-    metrics_cache: what agents measure.
-    prometheus: where custom and external metrics are asked for; None: there are none.
-    ask_adapters: reaches servers that APIServices name for custom or external metrics.
-    sync_s: seconds between two looks at an autoscaler.
+        metrics_cache: the resource usage that agents report.
+        prometheus: the source of custom and external metrics, if configured.
+        ask_adapters: queries the metrics adapters that APIServices register.
+        sync_s: the seconds between reconciles of an autoscaler.
     """
 
     metrics_cache: MetricsCache
@@ -194,7 +201,7 @@ class Options:
 
 
 class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
-    """Looks at every autoscaler every `sync_s` seconds, and when it changes."""
+    """Reconciles each autoscaler every `sync_s` seconds, and when its spec changes."""
 
     name = NAME
     subject = "HorizontalPodAutoscaler"
@@ -218,7 +225,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         return (pod.name for pod in self._pods.list(namespace, selector))
 
     def _resource_of(self, api_version: str, kind: str) -> str:
-        """ "deployments.apps" of a Deployment, which is served at one version, whichever is named here."""
+        """Return a kind's qualified resource, such as "deployments.apps". The version is ignored."""
         group = api_version.rpartition("/")[0]
         informer = self._informers.find(group, kind)
         if informer is None:
@@ -237,21 +244,21 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         self._autoscalers.subscribe(changed)
 
     def reconcile(self, view: View, now: dt.datetime) -> Result:
-        """Decide, and remember for the next round."""
+        """Reconcile an autoscaler, and store its history for the next round."""
         result, self._history[view.autoscaler.uid] = reconcile(view, now)
         return result
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
-        """Read the target's scale, and measure."""
+        """Read the target's scale, and query the metrics."""
         autoscaler: HorizontalPodAutoscaler | None = self._autoscalers.get(*key)
         if autoscaler is None:
             return None
-        history, refused = self._history.get(autoscaler.uid), ""
+        history, scale_error = self._history.get(autoscaler.uid), ""
         if failure is not None and failure.verb == "patch":
-            refused = failure.message
+            scale_error = failure.message
             # The last scaling did not happen.
             history = replace(history, changes=history.changes[:-1]) if history is not None else None
-        view = View(autoscaler, None, history=history, refused=refused, sync_s=self._sync_s)
+        view = View(autoscaler, None, history=history, scale_error=scale_error, sync_s=self._sync_s)
         target = autoscaler.spec.scale_target_ref
         try:
             document = await self._client.get(kind_of(target), target.name, key[0], subresource="scale")
@@ -266,56 +273,56 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             selector = parse(scale.selector)
         except ValueError as error:
             message = f"couldn't convert selector into a corresponding internal selector object: {error}"
-            return replace(view, unclear=("InvalidSelector", "InvalidSelector", message))
+            return replace(view, selector_problem=("InvalidSelector", "InvalidSelector", message))
         if not scale.selector:
             message = "the HPA target's scale is missing a selector"
-            return replace(view, unclear=("SelectorRequired", "InvalidSelector", message))
+            return replace(view, selector_problem=("SelectorRequired", "InvalidSelector", message))
         self._selectors[autoscaler.uid] = selector
         pods = self._pods.list(key[0], selector)
         if competitors := self._competitors(autoscaler, pods):
             names = ", ".join(sorted((autoscaler.name, *competitors)))
             message = f"pods by selector {scale.selector} are controlled by multiple HPAs: {names}"
-            return replace(view, unclear=("AmbiguousSelector", "AmbiguousSelector", message))
+            return replace(view, selector_problem=("AmbiguousSelector", "AmbiguousSelector", message))
         measured = await asyncio.gather(
             *(self._measure(key[0], selector, metric, pods) for metric in autoscaler.spec.metrics)
         )
         return replace(view, measured=tuple(measured))
 
     def _competitors(self, autoscaler: HorizontalPodAutoscaler, pods: Sequence[Pod]) -> list[str]:
-        """The names of others with the same target, or with targets that have some of the same pods."""
+        """Return the names of other autoscalers that have the same target or select some of the same pods."""
         target = autoscaler.spec.scale_target_ref
-        found = []
+        names = []
         for other in self._autoscalers.list(autoscaler.namespace):
             if other.uid == autoscaler.uid or other.deleting:
                 continue
-            theirs, selector = other.spec.scale_target_ref, self._selectors.get(other.uid)
-            same = (theirs.kind, theirs.name) == (target.kind, target.name)
+            other_target, selector = other.spec.scale_target_ref, self._selectors.get(other.uid)
+            same = (other_target.kind, other_target.name) == (target.kind, target.name)
             if same or (selector is not None and any(selector.matches(pod.metadata.labels) for pod in pods)):
-                found.append(other.name)
-        return found
+                names.append(other.name)
+        return names
 
     async def _measure(
         self, namespace: str, selector: Selector, metric: MetricSpec, pods: Sequence[Pod]
     ) -> Measurement:
-        source, ask = source_of(metric), self._sources
+        source, sources = source_of(metric), self._sources
         resource = source.name if metric.type in ("Resource", "ContainerResource") else ""
-        facts = tuple(metrics_info(pod, resource) for pod in pods)
+        pod_infos = tuple(metrics_info(pod, resource) for pod in pods)
         try:
             async with asyncio.timeout(MEASURE_S):
                 match metric.type:
                     case "Resource" | "ContainerResource":
-                        samples = await ask.resource(namespace, selector, resource, source.container)
-                        return Measurement(samples, pods=facts)
+                        samples = await sources.resource(namespace, selector, resource, source.container)
+                        return Measurement(samples, pods=pod_infos)
                     case "Pods":
-                        samples = await ask.pods(namespace, selector, source.metric.name, _labels(source))
-                        return Measurement(samples, pods=facts)
+                        samples = await sources.pods(namespace, selector, source.metric.name, _metric_selector(source))
+                        return Measurement(samples, pods=pod_infos)
                     case "Object":
-                        about = source.described_object
-                        value = await ask.object(namespace, about, source.metric.name, _labels(source))
-                        return Measurement(value=value, pods=facts)
+                        described = source.described_object
+                        value = await sources.object(namespace, described, source.metric.name, _metric_selector(source))
+                        return Measurement(value=value, pods=pod_infos)
                     case "External":
-                        value = await ask.external(namespace, source.metric.name, _labels(source))
-                        return Measurement(value=value, pods=facts)
+                        value = await sources.external(namespace, source.metric.name, _metric_selector(source))
+                        return Measurement(value=value, pods=pod_infos)
         except UnusableMetricError as error:
             return Measurement(problem=str(error))
         except TimeoutError:
@@ -323,5 +330,5 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         return Measurement(problem=f"unknown metric source type {metric.type!r}")
 
 
-def _labels(source: Any) -> Selector | None:
+def _metric_selector(source: Any) -> Selector | None:
     return from_label_selector(source.metric.selector) if source.metric.selector is not None else None

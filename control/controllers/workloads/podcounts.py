@@ -1,6 +1,4 @@
-"""How many pods each owner has in each state, kept current pod by pod: so one more pod costs the same whether there are
-ten or ten thousand.
-"""
+"""Counts each owner's pods by state, incrementally. An update costs the same for ten pods as for ten thousand."""
 
 from __future__ import annotations
 
@@ -15,7 +13,7 @@ from steersman.types import KubeObject
 
 
 class PodState(NamedTuple):
-    """What the status of its owner depends on. Most pods of one template have the same state."""
+    """The pod fields that an owner's status depends on. Most pods of one template have the same state."""
 
     labels: tuple[tuple[str, str], ...]
     active: bool
@@ -41,17 +39,15 @@ class PodCounts:
 
     def __init__(self, pods: Cache[Pod], kind: type[KubeObject]) -> None:
         self._kind = kind
-        self._counts: dict[tuple[str, bool], Counter[PodState]] = {}  # by the owner's uid, with times and without
+        self._counts: dict[tuple[str, bool], Counter[PodState]] = {}  # by owner UID and the `times` flag of `of`
         pods.subscribe(self._changed)
 
     def of(self, owner: KubeObject, *, times: bool = True) -> Mapping[PodState, int]:
-        """How many of its pods are in each state. Without `times` the states omit when a pod became ready, so there are
-        few of them.
-        """
+        """Return an owner's pod count by state. With `times=False`, `ready_since` is omitted, so states are few."""
         return dict(self._counts.get((owner.uid, times), {}))
 
     def _changed(self, old: Pod | None, new: Pod | None) -> None:
-        before, after = self._counted(old), self._counted(new)
+        before, after = self._owner_and_state(old), self._owner_and_state(new)
         if before == after:
             return
         for counted, step in ((before, -1), (after, 1)):
@@ -60,8 +56,8 @@ class PodCounts:
                 self._add((owner, True), state, step)
                 self._add((owner, False), state._replace(ready_since="") if state.ready_since else state, step)
 
-    def _counted(self, pod: Pod | None) -> tuple[str, PodState] | None:
-        """The uid of the owner for which a pod counts, and as what; None: it counts for none of this kind."""
+    def _owner_and_state(self, pod: Pod | None) -> tuple[str, PodState] | None:
+        """Return a pod's owner UID and state, or None if its controller is not of the counted kind."""
         owner = pod.metadata.controller if pod is not None else None
         if pod is None or owner is None or not is_kind(owner, self._kind):
             return None

@@ -43,9 +43,9 @@ def creatable(owner: KubeObject, missing: int, pending: int, failure: Failure | 
 
 
 def pod_document(owner: KubeObject, template: Document, *, name: str = "") -> Document:
-    """The pod that a template describes, controlled by `owner`; every field of the template is in it.
+    """Build a pod from a template, with `owner` as its controller.
 
-    Without a `name` it gets one that begins with its owner's.
+    Without a `name`, the pod's name is generated from the owner's.
     """
     meta = template.get("metadata") or {}
     metadata = {key: meta[key] for key in ("labels", "annotations", "finalizers") if meta.get(key)}
@@ -55,37 +55,37 @@ def pod_document(owner: KubeObject, template: Document, *, name: str = "") -> Do
 
 
 def template_of(raw: msgspec.Raw) -> Document:
-    """A pod template that a view holds undecoded."""
+    """Decode a view's raw pod template."""
     document: Document = msgspec.json.decode(raw)
     return document
 
 
 def create_pod(owner: KubeObject, document: Document) -> Create:
     """Create a pod, and record an event on its owner."""
-    about = reference(owner)
+    owner_ref = reference(owner)
     return Create(
         document,
         owner.namespace,
-        done=RecordEvent(about, NORMAL, "SuccessfulCreate", "Created pod: {name}"),
-        failed=RecordEvent(about, WARNING, "FailedCreate", "Error creating: "),
+        done=RecordEvent(owner_ref, NORMAL, "SuccessfulCreate", "Created pod: {name}"),
+        failed=RecordEvent(owner_ref, WARNING, "FailedCreate", "Error creating: "),
     )
 
 
 def delete_pod(owner: KubeObject, pod: Pod) -> Delete:
     """Delete exactly that pod, and record an event on its owner."""
-    about = reference(owner)
+    owner_ref = reference(owner)
     return Delete(
         Pod,
         pod.name,
         pod.namespace,
         uid=pod.uid,
-        done=RecordEvent(about, NORMAL, "SuccessfulDelete", f"Deleted pod: {pod.name}"),
-        failed=RecordEvent(about, WARNING, "FailedDelete", f"Error deleting pod {pod.name}: "),
+        done=RecordEvent(owner_ref, NORMAL, "SuccessfulDelete", f"Deleted pod: {pod.name}"),
+        failed=RecordEvent(owner_ref, WARNING, "FailedDelete", f"Error deleting pod {pod.name}: "),
     )
 
 
 class Readiness(Protocol):
-    """A pod, or the state that many share."""
+    """The readiness of a `Pod` or a `PodState`."""
 
     @property
     def ready(self) -> bool: ...
@@ -95,25 +95,25 @@ class Readiness(Protocol):
 
 
 def is_available(pod: Readiness, min_ready_seconds: int, now: dt.datetime, plan: Plan) -> bool:
-    """Whether a pod has been ready for long enough; asks for another look when it will have been."""
+    """Return whether a pod has been ready for minReadySeconds. If it is still waiting, requeue for that time."""
     if not pod.ready:
         return False
     if min_ready_seconds == 0 or not pod.ready_since:
         return True
-    left = min_ready_seconds - (now - parse_time(pod.ready_since)).total_seconds()
-    if left > 0:
-        plan.again(left)
-    return left <= 0
+    remaining_s = min_ready_seconds - (now - parse_time(pod.ready_since)).total_seconds()
+    if remaining_s > 0:
+        plan.again(remaining_s)
+    return remaining_s <= 0
 
 
 _PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 
 def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
-    """Sorts pods by how little they are needed: the smallest goes first.
+    """Return a sort key that puts the best pod to delete first.
 
-    Unassigned before assigned, pending before running, unready before ready, cheaper by annotation, on a crowded node
-    before alone, ready for a shorter time, restarted more often, younger.
+    In order of precedence, it prefers pods that are unscheduled, pending, unready, lower in deletion cost, on a crowded
+    node, ready for less time, restarted more often, and younger.
     """
     try:
         cost = int(pod.metadata.annotations.get(DELETION_COST, "0"))

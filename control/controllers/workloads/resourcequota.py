@@ -1,7 +1,7 @@
 """Keeps `status.hard` of a ResourceQuota equal to `spec.hard`, even if others write it.
 
-What is used is counted with each write (`control.api.writes.quota`), and bounded by the spec: nothing depends on how soon
-this controller acts.
+The API counts usage on each write and enforces `spec.hard` (`control.api.writes.quota`), so enforcement does not depend
+on this controller.
 """
 
 from __future__ import annotations
@@ -18,24 +18,24 @@ NAME = "resourcequota-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The quota to look at."""
+    """The quota to reconcile."""
 
     quota: ResourceQuota
 
 
-def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the protocol's shape
-    """Write the spec's bounds into the status."""
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
+    """Copy `spec.hard` to `status.hard`."""
     quota = view.quota
-    wanted, reported = quota.spec.hard, quota.status.hard
-    if wanted == reported:
+    limits, reported = quota.spec.hard, quota.status.hard
+    if limits == reported:
         return NOTHING
-    hard = {**dict.fromkeys(reported), **wanted}  # a merge patch: null removes a name
+    hard = {**dict.fromkeys(reported), **limits}  # a merge patch: null removes a name
     update = UpdateStatus(ResourceQuota, quota.name, {"hard": hard}, quota.namespace, quota.uid)
     return Result((update,), None, (f"status.hard of quota {quota.name} differs from spec.hard",))
 
 
 class ResourceQuotaController(Controller[NamespacedName, View]):
-    """Looks at a quota when it changes."""
+    """Reconciles a quota whose `status.hard` differs from its spec."""
 
     name = NAME
     subject = "ResourceQuota"

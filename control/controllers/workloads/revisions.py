@@ -1,9 +1,10 @@
 """The history of a StatefulSet's or DaemonSet's pod template: a ControllerRevision for each template it had.
 
-A revision's data is the strategic merge patch that brings its template back; `rollout undo` sends it as it is. Its name
-is made of its owner's name and the template's hash, so a pod can be labelled with it in the same round in which it is
-stored. A template that comes back gets its old revision with a new number. Source of the rules:
-k8s.io/kubernetes/pkg/controller/history.
+A revision's data is a strategic merge patch that restores its template, which `rollout undo` sends unchanged. Its name
+consists of the owner's name and the template's hash, so pods can be labelled with it in the round that creates it. If an
+earlier template is restored, its revision is reused with a new number.
+
+Source of the rules: k8s.io/kubernetes/pkg/controller/history.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from steersman._reconciliation.intents import Create, Delete, Patch, Plan
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.names import LABEL_MAX
 
-HASH_LABEL: Final = "controller-revision-hash"  # of pods: which revision they are of
+HASH_LABEL: Final = "controller-revision-hash"  # identifies a pod's revision
 
 Document = dict[str, Any]
 
@@ -32,9 +33,9 @@ class History:
     """The ControllerRevisions of one owner, and which of them is current.
 
     Attributes:
-    name, hash: of the revision that has the present template.
-    collisions: how often its name was taken by something else.
-    revisions: those that are stored.
+        name, hash: identify the revision of the current template.
+        collisions: the number of name collisions so far.
+        revisions: the stored revisions.
     """
 
     name: str
@@ -43,13 +44,13 @@ class History:
     revisions: tuple[ControllerRevision, ...]
 
     def template(self, name: str) -> Document | None:
-        """The pod template of a revision that is stored."""
-        found = next((one for one in self.revisions if one.name == name), None)
-        return template_in(found) if found is not None else None
+        """Return the pod template of a stored revision, or None if there is no such revision."""
+        stored = next((revision for revision in self.revisions if revision.name == name), None)
+        return template_in(stored) if stored is not None else None
 
 
 def revision_name(owner: StatefulSet | DaemonSet) -> str:
-    """The name that a revision with the owner's present template gets."""
+    """Return the revision name for the owner's current template."""
     return _name(owner, owner.status.collision_count or 0)[0]
 
 
@@ -75,17 +76,22 @@ def record(
     same_name: ControllerRevision | None,
     plan: Plan,
 ) -> History:
-    """Make sure that the owner's present template has the newest revision.
+    """Create or renumber a revision, so that the current template has the newest one.
 
-    `candidates` are those that the owner controls or could adopt, `same_name` is whatever has the name `revision_name`.
+    `candidates` are the revisions that the owner controls or could adopt. `same_name` is the revision, if any, that
+    already has the name `revision_name(owner)`.
     """
     # Earlier releases stored revisions whose names were too long for any pod to use.
-    owned = [one for one in claim(owner, selector_of(owner), candidates, plan) if len(one.name) <= _name_limit(owner)]
+    owned = [
+        revision
+        for revision in claim(owner, selector_of(owner), candidates, plan)
+        if len(revision.name) <= _name_limit(owner)
+    ]
     template = msgspec.json.decode(owner.spec.template)
-    newest = max((one.revision for one in owned), default=0)
-    same = [one for one in owned if template_in(one) == template]
-    if same:
-        current = max(same, key=lambda one: one.revision)
+    newest = max((revision.revision for revision in owned), default=0)
+    matching = [revision for revision in owned if template_in(revision) == template]
+    if matching:
+        current = max(matching, key=lambda revision: revision.revision)
         if current.revision < newest:
             patch = {"revision": newest + 1}
             plan.add(
@@ -123,25 +129,23 @@ def _document(owner: StatefulSet | DaemonSet, name: str, digest: str, number: in
 
 
 def _sorted(template: Document) -> Document:
-    """A template with its fields sorted by name, as Kubernetes stores it: kubectl compares the bytes to tell whether a
-    revision is the present one.
-    """
+    """Sort a template's fields as Kubernetes does, because kubectl compares bytes to find the current revision."""
     ordered: Document = msgspec.json.decode(msgspec.json.encode(template, order="sorted"))
     return ordered
 
 
 def clean_up(owner: StatefulSet | DaemonSet, history: History, in_use: Container[str], plan: Plan) -> None:
-    """Delete the oldest revisions over the limit; `in_use` has the names and hashes of those that pods have."""
+    """Delete the oldest revisions above revisionHistoryLimit, except those whose name or hash is `in_use`."""
     old = [
-        one
-        for one in sorted(history.revisions, key=lambda one: one.revision)
-        if one.name != history.name
-        and one.name not in in_use
-        and one.metadata.labels.get(HASH_LABEL) not in in_use
-        and not one.deleting
+        revision
+        for revision in sorted(history.revisions, key=lambda revision: revision.revision)
+        if revision.name != history.name
+        and revision.name not in in_use
+        and revision.metadata.labels.get(HASH_LABEL) not in in_use
+        and not revision.deleting
     ]
-    for one in old[: max(len(old) - owner.spec.revision_history_limit, 0)]:
+    for revision in old[: max(len(old) - owner.spec.revision_history_limit, 0)]:
         plan.add(
-            Delete(ControllerRevision, one.name, one.namespace, uid=one.uid),
-            f"delete revision {one.revision}: revisionHistoryLimit is {owner.spec.revision_history_limit}",
+            Delete(ControllerRevision, revision.name, revision.namespace, uid=revision.uid),
+            f"delete revision {revision.revision}: revisionHistoryLimit is {owner.spec.revision_history_limit}",
         )

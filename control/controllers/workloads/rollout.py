@@ -1,8 +1,8 @@
 """The arithmetic of a Deployment: names, revisions, surge, proportions. Pure functions on numbers and ReplicaSets.
 
-Source of the rules: k8s.io/kubernetes/pkg/controller/deployment/util. One rule is stricter here: a ReplicaSet's
-available pods never count for more than its desired ones (`available`), because a set that was just scaled down still
-reports the pods it is about to lose; counting them would break maxUnavailable.
+Source of the rules: k8s.io/kubernetes/pkg/controller/deployment/util. One rule is stricter here: `available` caps a
+ReplicaSet's available pods at its desired replicas. A ReplicaSet that was just scaled down still reports the pods that it
+is about to delete, and counting them would violate maxUnavailable.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ NOT_COPIED = frozenset(
         MAXIMUM,
     )
 )
-HASH_LENGTH = 10  # 10^10 values: collisions are as good as impossible, and counted anyway
-HASH_ALPHABET = "456789bcdf"  # what Kubernetes' safe encoding makes of the ten digits: no word can come out
+HASH_LENGTH = 10  # 10^10 values make collisions very rare, and collisionCount resolves them
+HASH_ALPHABET = "456789bcdf"  # the ten digits in Kubernetes' safe encoding, which cannot spell words
 NAME_MAX = 253
 
 
 def template_document(raw: msgspec.Raw) -> dict[str, Any]:
-    """A template as a document, without the hash label, so that a ReplicaSet's can be compared with its Deployment's."""
+    """Decode a template without its hash label, so that a ReplicaSet's and a Deployment's can be compared."""
     document: dict[str, Any] = msgspec.json.decode(raw)
     meta = document.get("metadata")
     if meta and HASH_LABEL in (meta.get("labels") or {}):
@@ -49,9 +49,9 @@ def template_document(raw: msgspec.Raw) -> dict[str, Any]:
 
 
 def template_hash(raw: msgspec.Raw, collisions: int = 0) -> str:
-    """The name of a template: the same for equal templates whatever the order of their fields.
+    """Hash a template, independently of the order of its fields.
 
-    `collisions` makes another name of the same template, for when the first is taken by something else.
+    `collisions` salts the hash, which gives another name if the first is taken.
     """
     canonical = msgspec.json.encode(template_document(raw), order="sorted")
     digest = hashlib.blake2b(canonical, digest_size=8, salt=collisions.to_bytes(4, "little")).digest()
@@ -63,16 +63,16 @@ def template_hash(raw: msgspec.Raw, collisions: int = 0) -> str:
 
 
 def child_name(deployment: Deployment) -> tuple[str, str]:
-    """The name of the ReplicaSet for the present template, and its hash."""
+    """Return the ReplicaSet name and the hash for the current template."""
     digest = template_hash(deployment.spec.template, deployment.status.collision_count or 0)
     return f"{deployment.name[: NAME_MAX - HASH_LENGTH - 1]}-{digest}", digest
 
 
 def newest(deployment: Deployment, sets: Iterable[ReplicaSet]) -> ReplicaSet | None:
-    """The ReplicaSet with the Deployment's template; the oldest, should there be several."""
-    wanted = template_document(deployment.spec.template)
-    same = [rs for rs in sets if template_document(rs.spec.template) == wanted]
-    return min(same, key=_age, default=None)
+    """Return the ReplicaSet that has the Deployment's current template. If there are several, return the oldest."""
+    desired = template_document(deployment.spec.template)
+    matching = [rs for rs in sets if template_document(rs.spec.template) == desired]
+    return min(matching, key=_age, default=None)
 
 
 def _age(rs: ReplicaSet) -> tuple[str, str]:
@@ -92,7 +92,7 @@ def revision(annotations: Mapping[str, str]) -> int:
 
 
 def annotated(rs: ReplicaSet, key: str) -> int | None:
-    """A number that an earlier round wrote on the ReplicaSet, or None."""
+    """Return a ReplicaSet's integer annotation, or None if it is missing or invalid."""
     try:
         return int(rs.metadata.annotations[key])
     except (KeyError, ValueError):
@@ -108,7 +108,7 @@ def scaled(value: int | str, total: int, *, up: bool) -> int:
 
 
 def limits(deployment: Deployment) -> tuple[int, int]:
-    """MaxSurge and maxUnavailable as numbers of pods; never both 0, or nothing could ever move."""
+    """Return maxSurge and maxUnavailable in pods. If both round to 0, allow one unavailable pod, to make progress."""
     if deployment.spec.strategy.type != "RollingUpdate":
         return 0, 0
     rolling = deployment.spec.strategy.rolling_update or RollingUpdateDeployment()
@@ -120,28 +120,28 @@ def limits(deployment: Deployment) -> tuple[int, int]:
 
 
 def maximum(deployment: Deployment) -> int:
-    """How many pods there may be in all while rolling."""
+    """Return the maximum number of pods during a rollout."""
     return deployment.spec.replicas + limits(deployment)[0] if deployment.spec.replicas else 0
 
 
 def available(rs: ReplicaSet, replicas: int | None = None) -> int:
-    """Pods that are available and will stay, when the set is to have `replicas` (default: its spec's)."""
+    """Return the available pods that remain at a size of `replicas`, which defaults to spec.replicas."""
     return min(rs.status.available_replicas, rs.spec.replicas if replicas is None else replicas)
 
 
 def new_replicas(deployment: Deployment, new: int, total: int) -> int:
-    """How many pods the new ReplicaSet should have, when it has `new` of `total`."""
-    wanted = deployment.spec.replicas
-    if deployment.spec.strategy.type != "RollingUpdate" or new >= wanted:
-        return wanted
-    room = wanted + limits(deployment)[0] - total
-    return new + max(min(room, wanted - new), 0)
+    """Return the next size of the new ReplicaSet, given its size `new` and the `total` of all ReplicaSets."""
+    desired = deployment.spec.replicas
+    if deployment.spec.strategy.type != "RollingUpdate" or new >= desired:
+        return desired
+    headroom = desired + limits(deployment)[0] - total
+    return new + max(min(headroom, desired - new), 0)
 
 
 def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> dict[str, int]:
-    """New sizes by name of the ReplicaSets of a rolling Deployment whose `replicas` changed.
+    """Return each ReplicaSet's new size, by name, after `replicas` changed during a rollout.
 
-    The change is spread in proportion to the sizes; what rounding leaves goes to the largest set.
+    The change is spread in proportion to the sizes. The rounding remainder goes to the largest ReplicaSet.
     """
     total = sum(rs.spec.replicas for rs in sets)
     change = maximum(deployment) - total
@@ -155,18 +155,18 @@ def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> dict[str,
     for rs in ordered:
         if change == 0:
             break
-        part = max(_part(deployment, rs, change, added), -rs.spec.replicas)
-        sizes[rs.name] += part
-        added += part
+        share = max(_share(deployment, rs, change, added), -rs.spec.replicas)
+        sizes[rs.name] += share
+        added += share
     for rs in ordered:
-        part = max(change - added, -sizes[rs.name])
-        sizes[rs.name] += part
-        added += part
+        share = max(change - added, -sizes[rs.name])
+        sizes[rs.name] += share
+        added += share
     return sizes
 
 
-def _part(deployment: Deployment, rs: ReplicaSet, change: int, added: int) -> int:
-    """The set's part of the change, at most what is left of it."""
+def _share(deployment: Deployment, rs: ReplicaSet, change: int, added: int) -> int:
+    """Return a ReplicaSet's share of the change, limited to the amount that is not distributed yet."""
     if rs.spec.replicas == 0:
         return 0
     if deployment.spec.replicas == 0:
@@ -174,5 +174,5 @@ def _part(deployment: Deployment, rs: ReplicaSet, change: int, added: int) -> in
     else:
         before = annotated(rs, MAXIMUM) or deployment.status.replicas or rs.spec.replicas
         fraction = math.floor(rs.spec.replicas * maximum(deployment) / before + 0.5) - rs.spec.replicas
-    left = change - added
-    return min(fraction, left) if change > 0 else max(fraction, left)
+    remaining = change - added
+    return min(fraction, remaining) if change > 0 else max(fraction, remaining)

@@ -1,13 +1,14 @@
-"""StatefulSet: pods with names, host names and volumes that are stable.
+"""The StatefulSet controller, which runs pods with stable names, hostnames and volumes.
 
-With OrderedReady, pod N is created when all before it are available, and deleted when all after it are gone, and either
-it or all before it are healthy; with Parallel, nothing waits. In either case there is never a second pod of a name: the
-name is free when its pod has ended.
+With OrderedReady, a pod is created when all lower ordinals are available. It is deleted when all higher ordinals are
+gone, and either it or all lower ordinals are healthy. With Parallel, pods do not wait for each other. In both cases, a
+pod is replaced only after it has terminated, because the replacement needs its name.
 
-RollingUpdate replaces pods from the highest ordinal down to `partition`, at most `maxUnavailable` at a time. A pod that
-is broken by an older template is replaced first: nobody misses it, and a template that never got ready does not
-hold up the one that fixes it. (Kubernetes waits for such a pod until somebody deletes it.) Source of the rules:
-k8s.io/kubernetes/pkg/controller/statefulset, KEP-961, KEP-1847, KEP-3335.
+RollingUpdate replaces pods from the highest ordinal down to `partition`, at most `maxUnavailable` at a time. Broken
+pods of older templates are replaced first. They serve no traffic, and a bad template must not block its own fix.
+(Kubernetes waits until a user deletes such a pod.)
+
+Source of the rules: k8s.io/kubernetes/pkg/controller/statefulset, KEP-961, KEP-1847, KEP-3335.
 """
 
 from __future__ import annotations
@@ -38,10 +39,10 @@ from control.controllers.workloads.statefulset_pods import (
     create_pod,
     delete_pod,
     is_claim_of,
-    keep_claims,
     ordinal_of,
     ordinals,
     stateful_pod,
+    sync_claims,
 )
 from control.views import ControllerRevision, Pod, StatefulSet
 from steersman._reconciliation.events import reference
@@ -57,11 +58,10 @@ class View:
     """A StatefulSet with its pods, revisions and claims.
 
     Attributes:
-    stateful_set: what to keep.
-    pods, revisions: of its namespace, those that it controls and those without a controller that its selector matches.
-    claims: those that have the names of its pods' claims.
-    same_name: whatever ControllerRevision has the name that the current template's revision would get.
-    failure: why the last round's writes were refused.
+        pods, revisions: the objects that it controls, and matching ones in its namespace that have no controller.
+        claims: the claims whose names match its volumeClaimTemplates, by name.
+        same_name: the ControllerRevision, if any, that already has the name for the current template.
+        failure: why a write of the previous reconcile failed.
     """
 
     stateful_set: StatefulSet
@@ -74,7 +74,7 @@ class View:
 
 @dataclass(slots=True)
 class _Round:
-    """What one decision works on: `pods` by ordinal, `available` the ordinals of the available ones."""
+    """The working state of one reconcile. `pods` is keyed by ordinal, and `available` holds ordinals."""
 
     sts: StatefulSet
     history: revisions.History
@@ -83,7 +83,7 @@ class _Round:
     claims: Mapping[str, PersistentVolumeClaim]
     plan: Plan
     burst: int  # pods that may be created in this round
-    handing_over: set[int]  # ordinals whose pods get claims of their own now, that are deleted with them
+    handing_over: set[int]  # ordinals whose pods become the owners of their claims in this round
     created: int = 0
 
     @property
@@ -92,7 +92,7 @@ class _Round:
 
     @property
     def rolling(self) -> RollingUpdateStatefulSet | None:
-        """How to replace pods of older templates; None: their owner deletes them."""
+        """The rolling update settings, or None for the OnDelete strategy."""
         strategy = self.sts.spec.update_strategy
         return (strategy.rolling_update or RollingUpdateStatefulSet()) if strategy.type == "RollingUpdate" else None
 
@@ -101,21 +101,21 @@ class _Round:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Bring the pods one step further, and update the status."""
+    """Create, delete and update pods, and write the status."""
     plan, sts = Plan(), view.stateful_set
     history = revisions.record(sts, view.revisions, view.same_name, plan)
     members = claim(sts, selector_of(sts), (pod for pod in view.pods if ordinal_of(sts, pod.name) is not None), plan)
     pods = {ordinal: pod for pod in members if (ordinal := ordinal_of(sts, pod.name)) is not None}
     ready_for = sts.spec.min_ready_seconds
     available = {n for n, pod in pods.items() if not pod.deleting and is_available(pod, ready_for, now, plan)}
-    wanted = ordinals(sts)
-    missing = 0 if sts.deleting else len(wanted) - sum(ordinal in wanted for ordinal in pods)
+    desired = ordinals(sts)
+    missing = 0 if sts.deleting else len(desired) - sum(ordinal in desired for ordinal in pods)
     pending = sum(pod.status.phase == "Pending" for pod in pods.values())
     burst = creatable(sts, missing, pending, view.failure, plan)
-    handing_over = keep_claims(sts, pods, view.claims, plan) if not sts.deleting else set()
+    handing_over = sync_claims(sts, pods, view.claims, plan) if not sts.deleting else set()
     state = _Round(sts, history, pods, available, view.claims, plan, burst, handing_over)
     if not sts.deleting:
-        filled = _fill(state) or not state.ordered
+        filled = _ensure_pods(state) or not state.ordered
         _update(state, stable=filled and (_scale_down(state) or not state.ordered))
         in_use = {pod.metadata.labels.get(revisions.HASH_LABEL, "") for pod in pods.values()}
         revisions.clean_up(sts, history, in_use | {sts.status.current_revision}, plan)
@@ -123,8 +123,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     return plan.result()
 
 
-def _fill(state: _Round) -> bool:
-    """Make sure that every ordinal has a pod; returns whether all are available."""
+def _ensure_pods(state: _Round) -> bool:
+    """Ensure that every ordinal has a pod. Return whether all pods are available."""
     stable = True
     for ordinal in _to_visit(state):
         pod = state.pods.get(ordinal)
@@ -135,7 +135,7 @@ def _fill(state: _Round) -> bool:
         else:
             if pod.status.phase == "Pending":
                 create_claims(state.sts, ordinal, state.claims, state.plan)
-            _keep_identity(pod, state.plan)
+            _ensure_name_label(pod, state.plan)
             if ordinal in state.available:
                 continue
         stable = False
@@ -146,34 +146,34 @@ def _fill(state: _Round) -> bool:
 
 
 def _to_visit(state: _Round) -> Iterator[int]:
-    """The wanted ordinals in order; once no more pods can be created in this round, only those that have a pod."""
-    wanted = ordinals(state.sts)
-    for ordinal in wanted:
+    """Yield the desired ordinals in order. After the creation limit is reached, yield only those with a pod."""
+    desired = ordinals(state.sts)
+    for ordinal in desired:
         yield ordinal
         if ordinal not in state.pods and state.created == state.burst:
-            yield from sorted(later for later in state.pods if ordinal < later < wanted.stop)
+            yield from sorted(later for later in state.pods if ordinal < later < desired.stop)
             return
 
 
 def _create(state: _Round, ordinal: int) -> None:
     sts, plan = state.sts, state.plan
     if state.created == state.burst:
-        return  # the next round goes on
-    leaving = create_claims(sts, ordinal, state.claims, plan)
-    if leaving:
-        plan.reasons.append(f"pod {sts.name}-{ordinal} waits for its old claim {leaving} to be deleted")
+        return  # continue in the next round
+    old_claim = create_claims(sts, ordinal, state.claims, plan)
+    if old_claim:
+        plan.reasons.append(f"pod {sts.name}-{ordinal} waits for its old claim {old_claim} to be deleted")
         return
     template, revision = template_of(sts.spec.template), state.history.name
     if state.rolling is not None and ordinal - sts.spec.ordinals.start < state.rolling.partition:
-        kept = state.history.template(sts.status.current_revision)
-        if kept is not None:
-            template, revision = kept, sts.status.current_revision
+        old_template = state.history.template(sts.status.current_revision)
+        if old_template is not None:
+            template, revision = old_template, sts.status.current_revision
     state.created += 1
     plan.add(create_pod(sts, stateful_pod(sts, template, revision, ordinal)), f"create pod {sts.name}-{ordinal}")
 
 
 def _replace_finished(state: _Round, pod: Pod) -> None:
-    """A pod that ended for good makes room for the next one of its name."""
+    """Delete a finished pod, so that it can be recreated."""
     if not pod.deleting:
         sts = state.sts
         message = f"StatefulSet {sts.key} is recreating {pod.status.phase} Pod {pod.name}"
@@ -181,20 +181,20 @@ def _replace_finished(state: _Round, pod: Pod) -> None:
         state.plan.add(delete_pod(sts, pod), f"replace pod {pod.name}: it has {pod.status.phase.lower()}")
 
 
-def _keep_identity(pod: Pod, plan: Plan) -> None:
+def _ensure_name_label(pod: Pod, plan: Plan) -> None:
     """Label an adopted pod with its name: Services for single pods select by it."""
     if pod.metadata.labels.get(POD_NAME) != pod.name:
         plan.add(Patch(Pod, pod.name, {"metadata": {"labels": {POD_NAME: pod.name}}}, pod.namespace, uid=pod.uid))
 
 
 def _scale_down(state: _Round) -> bool:
-    """Delete surplus pods, the highest first; returns whether none is left.
+    """Delete surplus pods, highest ordinal first. Return whether none is left.
 
-    In order, a pod that is not available is waited for as long as one before it is not either: something is wrong with
-    more than one then, and taking more away might lose what they share.
+    With OrderedReady, an unavailable pod is kept while a lower ordinal is also unavailable. Several replicas are
+    failing then, and removing one could lose their shared data.
     """
-    wanted = ordinals(state.sts)
-    surplus = sorted((ordinal for ordinal in state.pods if ordinal not in wanted), reverse=True)
+    desired = ordinals(state.sts)
+    surplus = sorted((ordinal for ordinal in state.pods if ordinal not in desired), reverse=True)
     for ordinal in surplus[:1] if state.ordered else surplus[:BURST]:
         pod = state.pods[ordinal]
         # claims that are deleted with a pod get their owner reference before the pod is deleted
@@ -208,51 +208,54 @@ def _scale_down(state: _Round) -> bool:
 
 
 def _update(state: _Round, stable: bool) -> None:
-    """Replace pods of older templates; while others are waited for (not `stable`), only broken ones."""
+    """Replace pods of older templates. Unless the StatefulSet is `stable`, replace only broken pods."""
     sts, rolling = state.sts, state.rolling
     if rolling is None:
         return
-    most = 1 if rolling.max_unavailable is None else max(scaled(rolling.max_unavailable, sts.spec.replicas, up=True), 1)
-    wanted = ordinals(sts)
-    present = [(ordinal, state.pods[ordinal]) for ordinal in sorted(state.pods) if ordinal in wanted]
+    max_unavailable = (
+        1 if rolling.max_unavailable is None else max(scaled(rolling.max_unavailable, sts.spec.replicas, up=True), 1)
+    )
+    desired = ordinals(sts)
+    existing = [(ordinal, state.pods[ordinal]) for ordinal in sorted(state.pods) if ordinal in desired]
     old = [
         pod
-        for ordinal, pod in reversed(present)
-        if pod.active and not state.is_updated(pod) and ordinal - wanted.start >= rolling.partition
+        for ordinal, pod in reversed(existing)
+        if pod.active and not state.is_updated(pod) and ordinal - desired.start >= rolling.partition
     ]
     ready_revisions = {pod.metadata.labels.get(revisions.HASH_LABEL) for pod in state.pods.values() if pod.ready}
     broken = [pod for pod in old if not pod.ready and not _may_recover(pod, state, ready_revisions)]
-    under_way = sum(1 for n, pod in present if n not in state.available and (pod.deleting or state.is_updated(pod)))
-    chosen = broken[: max(most - under_way - state.created, 0)]
+    in_progress = sum(1 for n, pod in existing if n not in state.available and (pod.deleting or state.is_updated(pod)))
+    chosen = broken[: max(max_unavailable - in_progress - state.created, 0)]
     if stable:
-        unavailable = len(wanted) - sum(ordinal in wanted for ordinal in state.available)
-        chosen += [pod for pod in old if pod.ready][: max(most - unavailable, 0)]
+        unavailable = len(desired) - sum(ordinal in desired for ordinal in state.available)
+        chosen += [pod for pod in old if pod.ready][: max(max_unavailable - unavailable, 0)]
     for pod in chosen:
         state.plan.add(delete_pod(sts, pod), f"replace pod {pod.name}: its revision is not {state.history.name}")
 
 
 def _may_recover(pod: Pod, state: _Round, ready_revisions: set[str | None]) -> bool:
-    """Whether a pod that is not ready is worth waiting for, as a replica that catches up is.
+    """Return whether to wait for an unready pod, such as a replica that is catching up.
 
-    It runs and never crashed, and its template is the one that was rolled out last, with which others are ready.
+    The pod must be running without restarts, at the last fully rolled out revision, and that revision must have a ready
+    pod.
     """
     current = state.sts.status.current_revision
-    runs = pod.status.phase == "Running" and not any(one.restart_count for one in pod.status.container_statuses)
+    runs = pod.status.phase == "Running" and not any(status.restart_count for status in pod.status.container_statuses)
     return runs and pod.metadata.labels.get(revisions.HASH_LABEL) == current and current in ready_revisions
 
 
 def _write_status(state: _Round) -> None:
     sts, pods = state.sts, state.pods.values()
-    known = {one.name for one in state.history.revisions}
+    known = {revision.name for revision in state.history.revisions}
     current = sts.status.current_revision if sts.status.current_revision in known else state.history.name
-    alive = [pod.metadata.labels.get(revisions.HASH_LABEL) for pod in pods if not pod.deleting]
+    pod_revisions = [pod.metadata.labels.get(revisions.HASH_LABEL) for pod in pods if not pod.deleting]
     new = StatefulSetStatus(
         observed_generation=sts.metadata.generation,
         replicas=len(pods),
         ready_replicas=sum(1 for pod in pods if pod.ready),
         available_replicas=len(state.available),
-        current_replicas=alive.count(current),
-        updated_replicas=alive.count(state.history.name),
+        current_replicas=pod_revisions.count(current),
+        updated_replicas=pod_revisions.count(state.history.name),
         current_revision=current,
         update_revision=state.history.name,
         collision_count=state.history.collisions,
@@ -265,7 +268,7 @@ def _write_status(state: _Round) -> None:
 
 
 def _document(status: StatefulSetStatus) -> dict[str, Any]:
-    """The status as it is written: a count of zero removes the field, as Kubernetes leaves it out."""
+    """Serialize the status. As in Kubernetes, some counts are omitted when they are zero."""
     return {
         "observedGeneration": status.observed_generation,
         "replicas": status.replicas,
@@ -280,12 +283,12 @@ def _document(status: StatefulSetStatus) -> dict[str, Any]:
 
 
 def _stem(claim: PersistentVolumeClaim) -> list[str]:
-    """The index "stem": a claim's name without its ordinal."""
+    """Index a claim by its name without the ordinal."""
     return [f"{claim.namespace}/{claim.name.rpartition('-')[0]}"]
 
 
 class StatefulSetController(Controller[NamespacedName, View]):
-    """Looks at a StatefulSet when it, one of its pods, revisions or claims changes."""
+    """Reconciles a StatefulSet when it or one of its pods, revisions or claims changes."""
 
     name = NAME
     subject = "StatefulSet"
@@ -303,10 +306,10 @@ class StatefulSetController(Controller[NamespacedName, View]):
         self._revisions.watch(enqueue)
 
         def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
-            one = new or old
-            assert one is not None
-            for sts in self._sets.list(one.namespace):
-                if is_claim_of(sts, one.name):
+            changed = new or old
+            assert changed is not None
+            for sts in self._sets.list(changed.namespace):
+                if is_claim_of(sts, changed.name):
                     enqueue((sts.namespace, sts.name), self._claims.change_revision)
 
         self._claims.subscribe(claim_changed)

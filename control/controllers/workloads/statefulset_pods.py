@@ -1,12 +1,11 @@
-"""The pods of a StatefulSet and their claims: what they are called, and what is made for each ordinal.
+"""Names and builds the pods and claims of a StatefulSet.
 
-Pod `db-0` has the claim `data-db-0` of the template `data`. A claim outlives its pod, so the next pod of that name
-finds its data again. `persistentVolumeClaimRetentionPolicy` says when a claim goes after all: it is then owned by the
-StatefulSet (whenDeleted) or, once scaling down took its ordinal away, by its pod (whenScaled), and garbage collection
-does the rest.
+For the claim template `data`, pod `db-0` gets the claim `data-db-0`. A claim outlives its pod, so the next pod with
+that name gets the same data. `persistentVolumeClaimRetentionPolicy` is implemented with owner references and garbage
+collection: a claim is owned by the StatefulSet (whenDeleted), or by its pod during a scale-down (whenScaled).
 
-Raising a template's size expands the claims that were made from it; where the storage class cannot expand volumes the
-API refuses, and an event says so.
+Increasing a template's size expands its existing claims. If the storage class does not allow expansion, the API rejects
+the update, and an event reports that.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ def claim_names(sts: StatefulSet, ordinal: int) -> dict[str, str]:
 
 
 def is_claim_of(sts: StatefulSet, claim: str) -> bool:
-    """Whether a claim has the name of one of the StatefulSet's."""
+    """Return whether a claim's name matches one of the StatefulSet's claim templates."""
     return _claim_ordinal(sts, claim) is not None
 
 
@@ -92,27 +91,27 @@ def delete_pod(sts: StatefulSet, pod: Pod) -> Delete:
     return Delete(Pod, pod.name, pod.namespace, uid=pod.uid, done=done, failed=failed)
 
 
-def _events(sts: StatefulSet, verb: str, what: str) -> tuple[RecordEvent, RecordEvent]:
+def _events(sts: StatefulSet, verb: str, subject: str) -> tuple[RecordEvent, RecordEvent]:
     """The events for an action that succeeded, and for one that was refused."""
-    about = reference(sts)
+    event_ref = reference(sts)
     return (
-        RecordEvent(about, NORMAL, f"Successful{verb.title()}", f"{verb} {what} successful"),
-        RecordEvent(about, WARNING, f"Failed{verb.title()}", f"{verb} {what} failed error: "),
+        RecordEvent(event_ref, NORMAL, f"Successful{verb.title()}", f"{verb} {subject} successful"),
+        RecordEvent(event_ref, WARNING, f"Failed{verb.title()}", f"{verb} {subject} failed error: "),
     )
 
 
 # --- claims ---------------------------------------------------------------------------------------------------------
 
 
-def create_claims(sts: StatefulSet, ordinal: int, present: Claims, plan: Plan) -> str:
-    """Create the claims that a pod lacks; returns which one the pod must wait for because it is on its way out."""
+def create_claims(sts: StatefulSet, ordinal: int, existing: Claims, plan: Plan) -> str:
+    """Create a pod's missing claims. Return the name of an old claim whose deletion the pod must await, or ""."""
     for template, name in zip(sts.spec.volume_claim_templates, claim_names(sts, ordinal).values(), strict=True):
-        claim = present.get(name)
+        claim = existing.get(name)
         if claim is None:
             document = _claim_document(sts, template, name)
-            what = f"Claim {name} Pod {sts.name}-{ordinal} in StatefulSet {sts.name}"
-            plan.add(Create(document, sts.namespace, *_events(sts, "create", what)), f"create claim {name}")
-        elif claim.deleting or _goes_with_a_pod(sts, ordinal, claim, None):
+            subject = f"Claim {name} Pod {sts.name}-{ordinal} in StatefulSet {sts.name}"
+            plan.add(Create(document, sts.namespace, *_events(sts, "create", subject)), f"create claim {name}")
+        elif claim.deleting or _is_owned_by_old_pod(sts, ordinal, claim, None):
             return name
     return ""
 
@@ -128,53 +127,54 @@ def _claim_document(sts: StatefulSet, template: Document, name: str) -> Document
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": template["spec"]}
 
 
-def keep_claims(sts: StatefulSet, pods: Mapping[int, Pod], present: Claims, plan: Plan) -> set[int]:
-    """Make sure that claims have the owners that the retention policy gives them, and the size of their template;
-    returns the pods that get some.
+def sync_claims(sts: StatefulSet, pods: Mapping[int, Pod], existing: Claims, plan: Plan) -> set[int]:
+    """Update the claims' owners to match the retention policy, and their sizes to match the templates.
+
+    Returns the ordinals whose pods become owners of claims in this round.
     """
     handed_over = set()
-    wanted_ordinals = ordinals(sts)  # may be billions: go through the claims instead
-    claimed = {ordinal for name in present if (ordinal := _claim_ordinal(sts, name)) is not None}
-    in_use = (ordinal for ordinal in claimed if ordinal in wanted_ordinals or ordinal in pods)
-    for ordinal, claim, template in _present(sts, in_use, present):
+    desired_ordinals = ordinals(sts)  # may be billions: go through the claims instead
+    claimed = {ordinal for name in existing if (ordinal := _claim_ordinal(sts, name)) is not None}
+    in_use = (ordinal for ordinal in claimed if ordinal in desired_ordinals or ordinal in pods)
+    for ordinal, claim, template in _existing_claims(sts, in_use, existing):
         pod = pods.get(ordinal)
-        if claim.deleting or _goes_with_a_pod(sts, ordinal, claim, pod):
+        if claim.deleting or _is_owned_by_old_pod(sts, ordinal, claim, pod):
             continue
-        wanted = _owner(sts, ordinal, pod)
-        owners = _owners_patch(sts, ordinal, claim, wanted)
-        if owners and wanted is pod:
+        owner = _desired_owner(sts, ordinal, pod)
+        owners = _owners_patch(sts, ordinal, claim, owner)
+        if owners and owner is pod:
             handed_over.add(ordinal)
-        if patch := owners | _growth(claim, template):
+        if patch := owners | _expansion_patch(claim, template):
             _, failed = _events(sts, "update", f"Claim {claim.name} in StatefulSet {sts.name}")
             change = Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid, failed=failed)
             plan.add(change, f"update claim {claim.name} to match its StatefulSet")
     return handed_over
 
 
-def _present(
-    sts: StatefulSet, numbers: Iterable[int], present: Claims
+def _existing_claims(
+    sts: StatefulSet, claim_ordinals: Iterable[int], existing: Claims
 ) -> Iterator[tuple[int, PersistentVolumeClaim, Document]]:
     """The existing claims, each with its ordinal and its template."""
-    for ordinal in sorted(numbers):
+    for ordinal in sorted(claim_ordinals):
         for template, name in zip(sts.spec.volume_claim_templates, claim_names(sts, ordinal).values(), strict=True):
-            if name in present:
-                yield ordinal, present[name], template
+            if name in existing:
+                yield ordinal, existing[name], template
 
 
-def _our_references(sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim) -> list[OwnerReference]:
-    """The owner references that this controller gave a claim, whatever their uid: the StatefulSet, or its pod."""
+def _managed_references(sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim) -> list[OwnerReference]:
+    """Return a claim's owner references to the StatefulSet or its pod, matched by name and not by UID."""
     names = ((sts.KIND, sts.name), (Pod.KIND, f"{sts.name}-{ordinal}"))
     return [ref for ref in claim.metadata.owner_references if (ref.kind, ref.name) in names]
 
 
-def _goes_with_a_pod(sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim, present: Pod | None) -> bool:
-    """Whether a claim belongs to an earlier pod than the present one: scaling down gave it up."""
-    pods = [ref.uid for ref in _our_references(sts, ordinal, claim) if ref.kind == Pod.KIND]
-    return bool(pods) and (present is None or present.uid not in pods)
+def _is_owned_by_old_pod(sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim, pod: Pod | None) -> bool:
+    """Return whether a claim is owned by an earlier pod of this ordinal, which a scale-down removed."""
+    pods = [ref.uid for ref in _managed_references(sts, ordinal, claim) if ref.kind == Pod.KIND]
+    return bool(pods) and (pod is None or pod.uid not in pods)
 
 
-def _owner(sts: StatefulSet, ordinal: int, pod: Pod | None) -> KubeObject | None:
-    """The owner with which a claim is deleted."""
+def _desired_owner(sts: StatefulSet, ordinal: int, pod: Pod | None) -> KubeObject | None:
+    """Return the object whose deletion should also delete the claim, if any."""
     policy = sts.spec.persistent_volume_claim_retention_policy
     if policy.when_scaled == DELETE and pod is not None and ordinal not in ordinals(sts):
         return pod
@@ -182,24 +182,24 @@ def _owner(sts: StatefulSet, ordinal: int, pod: Pod | None) -> KubeObject | None
 
 
 def _owners_patch(
-    sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim, wanted: KubeObject | None
+    sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim, owner: KubeObject | None
 ) -> dict[str, Any]:
-    """The change of a claim's owners; nothing for a claim that something else controls."""
-    ours = _our_references(sts, ordinal, claim)
-    others = [ref for ref in claim.metadata.owner_references if ref not in ours]
-    controllers = [(wanted.uid, True)] if wanted is not None else []
-    if [(ref.uid, ref.controller) for ref in ours] == controllers or any(ref.controller for ref in others):
+    """Return the patch that sets a claim's owner. It is empty if another object controls the claim."""
+    managed = _managed_references(sts, ordinal, claim)
+    others = [ref for ref in claim.metadata.owner_references if ref not in managed]
+    controllers = [(owner.uid, True)] if owner is not None else []
+    if [(ref.uid, ref.controller) for ref in managed] == controllers or any(ref.controller for ref in others):
         return {}
-    added = [controller_reference(wanted)] if wanted is not None else []
+    added = [controller_reference(owner)] if owner is not None else []
     return {"metadata": {"ownerReferences": [*(ref.to_dict() for ref in others), *added]}}
 
 
-def _growth(claim: PersistentVolumeClaim, template: Document) -> dict[str, Any]:
-    """The change of a bound claim's size: up only, volumes do not shrink."""
-    wanted = (template["spec"].get("resources") or {}).get("requests", {}).get("storage")
-    has = claim.spec.resources.requests.get("storage")
-    if wanted is None or has is None or claim.status.phase != "Bound":
+def _expansion_patch(claim: PersistentVolumeClaim, template: Document) -> dict[str, Any]:
+    """Return the patch that expands a bound claim to its template's size. Claims never shrink."""
+    desired = (template["spec"].get("resources") or {}).get("requests", {}).get("storage")
+    current = claim.spec.resources.requests.get("storage")
+    if desired is None or current is None or claim.status.phase != "Bound":
         return {}
-    if quantity.parse(str(wanted)) <= quantity.parse(str(has)):
+    if quantity.parse(str(desired)) <= quantity.parse(str(current)):
         return {}
-    return {"spec": {"resources": {"requests": {"storage": wanted}}}}
+    return {"spec": {"resources": {"requests": {"storage": desired}}}}

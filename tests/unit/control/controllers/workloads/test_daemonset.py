@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from control.controllers.workloads.daemonset import FAILED_POD_KEPT_S, View, reconcile
-from control.controllers.workloads.daemonset_nodes import Place, node_of, placement
+from control.controllers.workloads.daemonset_nodes import Eligibility, node_of, placement
 from control.controllers.workloads.revisions import HASH_LABEL, revision_name
 from control.views import Pod
 from steersman._reconciliation.intents import Create, Delete, UpdateStatus
@@ -82,20 +82,24 @@ def test_each_node_gets_a_pod_that_only_it_can_have(daemon_set: Any, now: Any) -
 @pytest.mark.parametrize(
     ("spec", "one", "place"),
     [
-        ({}, node("n"), Place.WANTED),
-        ({"nodeSelector": {"disk": "ssd"}}, node("n"), Place.EXCLUDED),
-        ({"nodeSelector": {"disk": "ssd"}}, node("n", disk="ssd"), Place.WANTED),
-        ({"nodeName": "other"}, node("n"), Place.EXCLUDED),
-        ({}, node("n", ("gpu", "NoSchedule")), Place.KEPT),
-        ({}, node("n", ("gpu", "NoExecute")), Place.EXCLUDED),
-        ({}, node("n", ("gpu", "PreferNoSchedule")), Place.WANTED),
-        ({"tolerations": [{"operator": "Exists"}]}, node("n", ("gpu", "NoExecute")), Place.WANTED),
-        ({}, node("n", ("node.kubernetes.io/unschedulable", "NoSchedule")), Place.WANTED),
-        ({}, node("n", ("node.kubernetes.io/network-unavailable", "NoSchedule")), Place.KEPT),
-        ({"hostNetwork": True}, node("n", ("node.kubernetes.io/network-unavailable", "NoSchedule")), Place.WANTED),
+        ({}, node("n"), Eligibility.ELIGIBLE),
+        ({"nodeSelector": {"disk": "ssd"}}, node("n"), Eligibility.EXCLUDED),
+        ({"nodeSelector": {"disk": "ssd"}}, node("n", disk="ssd"), Eligibility.ELIGIBLE),
+        ({"nodeName": "other"}, node("n"), Eligibility.EXCLUDED),
+        ({}, node("n", ("gpu", "NoSchedule")), Eligibility.KEEP_EXISTING),
+        ({}, node("n", ("gpu", "NoExecute")), Eligibility.EXCLUDED),
+        ({}, node("n", ("gpu", "PreferNoSchedule")), Eligibility.ELIGIBLE),
+        ({"tolerations": [{"operator": "Exists"}]}, node("n", ("gpu", "NoExecute")), Eligibility.ELIGIBLE),
+        ({}, node("n", ("node.kubernetes.io/unschedulable", "NoSchedule")), Eligibility.ELIGIBLE),
+        ({}, node("n", ("node.kubernetes.io/network-unavailable", "NoSchedule")), Eligibility.KEEP_EXISTING),
+        (
+            {"hostNetwork": True},
+            node("n", ("node.kubernetes.io/network-unavailable", "NoSchedule")),
+            Eligibility.ELIGIBLE,
+        ),
     ],
 )
-def test_what_a_node_is_to_a_daemon_set(daemon_set: Any, spec: Any, one: Node, place: Place) -> None:
+def test_what_a_node_is_to_a_daemon_set(daemon_set: Any, spec: Any, one: Node, place: Eligibility) -> None:
     assert placement(daemon_set(pod=spec)).of(one) is place
 
 
@@ -107,7 +111,7 @@ def test_required_node_affinity_says_where_too(daemon_set: Any, operator: str, v
     term = {"matchExpressions": [{"key": "zone", "operator": operator, "values": values}]}
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
     there = placement(daemon_set(pod={"affinity": {"nodeAffinity": required}}))
-    assert (there.of(node("n", zone="a")) is Place.WANTED) == wanted
+    assert (there.of(node("n", zone="a")) is Eligibility.ELIGIBLE) == wanted
 
 
 def test_a_pod_leaves_a_node_that_is_not_for_it_any_more(daemon_set: Any, daemon: Any, now: Any) -> None:

@@ -138,8 +138,8 @@ def test_a_deleted_pod_is_replaced_when_the_policy_says(now: Any, replacement: s
 
 @pytest.mark.parametrize(("failures", "pause"), [(1, 10), (2, 20), (3, 40), (6, 320), (7, 360), (40, 360)])
 def test_the_pause_doubles_to_six_minutes(now: Any, failures: int, pause: float) -> None:
-    assert policies.pause(failures, now, now) == pause
-    assert policies.pause(failures, now - dt.timedelta(seconds=pause + 1), now) == 0
+    assert policies.backoff_remaining(failures, now, now) == pause
+    assert policies.backoff_remaining(failures, now - dt.timedelta(seconds=pause + 1), now) == 0
 
 
 def test_a_success_ends_the_row_of_failures() -> None:

@@ -79,7 +79,7 @@ def test_a_metric_that_cannot_be_had_changes_nothing_and_is_reported() -> None:
 
 
 def test_a_scaling_that_was_refused_is_tried_again_and_reported() -> None:
-    view = View(AUTOSCALER, Scale(1, 1, "app=web"), measured=(BUSY,), refused="a webhook said no")
+    view = View(AUTOSCALER, Scale(1, 1, "app=web"), measured=(BUSY,), scale_error="a webhook said no")
     (patch,), status, _, _ = parts(view)
     assert patch.patch == {"spec": {"replicas": 2}}
     (able,) = [one for one in status["conditions"] if one["type"] == "AbleToScale"]
