@@ -1,5 +1,5 @@
 """Horizontal autoscaling: computes the desired number of pods from metrics.
 
-`proposals` and `replicas` turn one metric into a number of pods, `behaviour` bounds and steadies how that number may
-change. Both are arithmetic: no clock, no I/O, and every answer comes with its reason.
+`proposals` and `replicas` turn one metric into a replica count. `behaviour` stabilizes that count and limits its rate of
+change. These modules are pure: they use no clock and no I/O, and return a reason with every result.
 """

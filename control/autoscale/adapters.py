@@ -1,8 +1,7 @@
 """Reads custom and external metrics from metrics adapters that are registered with an APIService.
 
-Where there is one it is asked, and the queries of `--autoscaler-metrics` are not: a client that asks the API for a
-metric gets the number that the autoscaler decides by. An adapter that is dead, or says that it has no such metric, is a
-metric without a value. Source: k8s.io/metrics.
+A registered adapter takes precedence over the queries of `--autoscaler-metrics`, so API clients see the same values as
+the autoscaler. If the adapter is down or does not know a metric, the metric is unavailable. Source: k8s.io/metrics.
 """
 
 from __future__ import annotations
@@ -21,12 +20,12 @@ from steersman.selectors import Selector
 
 CUSTOM: Final = "custom.metrics.k8s.io"
 EXTERNAL: Final = "external.metrics.k8s.io"
-# The versions of each group, the best first.
+# The versions of each group, in order of preference.
 VERSIONS: Final[Mapping[str, tuple[str, ...]]] = {CUSTOM: ("v1beta2", "v1beta1"), EXTERNAL: ("v1beta1",)}
-WINDOW: Final = dt.timedelta(minutes=1)  # where an adapter reports none
+WINDOW: Final = dt.timedelta(minutes=1)  # the default if an adapter reports no window
 
-# Group, versions, and what follows them in the path -> HTTP's status and the body; None: no other server has the group.
-# Raises OSError, TimeoutError.
+# (group, versions, path) -> (HTTP status, body), or None if no adapter serves the group. Raises OSError or
+# TimeoutError.
 Ask = Callable[[str, Sequence[str], str], Awaitable[tuple[int, bytes] | None]]
 
 
@@ -37,48 +36,50 @@ class Adapters:
         self._ask = ask
 
     async def of_objects(
-        self, place: str, metric: str, objects: Selector | None, labels: Selector | None
+        self, path: str, metric: str, objects: Selector | None, labels: Selector | None
     ) -> Mapping[str, Sample] | None:
-        """A metric of the objects at a place ("namespaces/shop/pods/*"), by name; None: there is no adapter.
+        """Query a custom metric for a path such as "namespaces/shop/pods/*".
+
+        Returns the samples by object name, or None if there is no adapter.
 
         Raises:
-            UnusableMetricError: the adapter has no answer.
+            UnusableMetricError: the query failed.
         """
         parameters = {"labelSelector": str(objects or ""), "metricLabelSelector": str(labels or "")}
-        items = await self._items(CUSTOM, f"{place}/{metric}", parameters)
-        return None if items is None else {one["describedObject"]["name"]: _sample(one) for one in items}
+        items = await self._items(CUSTOM, f"{path}/{metric}", parameters)
+        return None if items is None else {item["describedObject"]["name"]: _sample(item) for item in items}
 
     async def external(self, namespace: str, metric: str, labels: Selector | None) -> Sequence[int] | None:
-        """The values of an external metric's series; None: there is no adapter. Raises UnusableMetricError."""
+        """Return an external metric's values, or None if there is no adapter. Raise UnusableMetricError on failure."""
         items = await self._items(EXTERNAL, f"namespaces/{namespace}/{metric}", {"labelSelector": str(labels or "")})
-        return None if items is None else [_sample(one).value for one in items]
+        return None if items is None else [_sample(item).value for item in items]
 
     async def _items(self, group: str, path: str, parameters: Mapping[str, str]) -> list[dict[str, Any]] | None:
         path = quote(path, safe="/*")
         query = urlencode({name: value for name, value in parameters.items() if value})
-        what = f"unable to fetch metrics from {group.partition('.')[0]} metrics API"
+        error_prefix = f"unable to fetch metrics from {group.partition('.')[0]} metrics API"
         try:
-            answer = await self._ask(group, VERSIONS[group], f"{path}?{query}" if query else path)
-            if answer is None:
+            response = await self._ask(group, VERSIONS[group], f"{path}?{query}" if query else path)
+            if response is None:
                 return None
-            status, body = answer
+            status, body = response
             document = msgspec.json.decode(body)
             if status != 200:
-                raise UnusableMetricError(f"{what}: {document['message']}")
+                raise UnusableMetricError(f"{error_prefix}: {document['message']}")
             items: list[dict[str, Any]] = document["items"]
-            for one in items:
-                _sample(one)
+            for item in items:
+                _sample(item)
         except (OSError, TimeoutError) as error:
-            raise UnusableMetricError(f"{what}: {error or 'timed out'}") from None
+            raise UnusableMetricError(f"{error_prefix}: {error or 'timed out'}") from None
         except (msgspec.DecodeError, KeyError, TypeError, ValueError) as error:
             if isinstance(error, UnusableMetricError):
                 raise
-            raise UnusableMetricError(f"{what}: invalid response: {error!r}") from None
+            raise UnusableMetricError(f"{error_prefix}: invalid response: {error!r}") from None
         return items
 
 
 def _sample(item: Mapping[str, Any]) -> Sample:
-    """A value of either group."""
+    """Parse an item of the custom or the external metrics API."""
     seconds = item.get("windowSeconds", item.get("window"))
     window = dt.timedelta(seconds=seconds) if seconds else WINDOW
     return Sample(quantity.millis(item["value"]), parse_time(item["timestamp"]), window)

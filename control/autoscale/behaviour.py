@@ -1,17 +1,15 @@
 """Applies an autoscaler's `behavior`: stabilization windows and limits on the rate of scaling.
 
-Three steps, in this order, each able to change the number and to say so:
+Three steps can adjust the desired replica count, and each reports its reason:
 
-1. Stabilisation. Recent recommendations count too: a scale-up goes no higher than the lowest of its window, a
-   scale-down no lower than the highest of its. So a short peak scales up at once (window 0 by default) and a short lull
-   does not scale down (300 s).
-2. Rates. Policies limit how many pods, or which percentage, may be added or removed within their period; what was added
-   and removed already within it counts. Of several policies the one that allows the most change counts, or the least,
-   or none (Disabled).
-3. Bounds. minReplicas and maxReplicas, last and always; a number of pods outside them is corrected before anything
-   else.
+1. Stabilization. A scale-up is limited to the lowest recommendation in its window, and a scale-down to the highest. With
+   the default windows (0 s up, 300 s down), a short peak scales up at once, and a short lull does not scale down.
+2. Rate limits. Each policy limits the pods, or the percentage, added or removed within its period, including earlier
+   changes. `selectPolicy` picks the policy that allows the most or the least change, or disables that direction.
+3. Bounds. minReplicas and maxReplicas always apply last. A current count outside them is corrected immediately.
 
-The state between rounds is two short histories, of recommendations and of changes, which the caller keeps and hands in.
+The caller keeps the only state between rounds: the recent recommendations and scaling events.
+
 Source: KEP-853 and k8s.io/kubernetes/pkg/controller/podautoscaler (horizontal).
 """
 
@@ -23,14 +21,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
-DEFAULT_DOWN_WINDOW: Final = dt.timedelta(seconds=300)  # long enough for the load of a web page's visitors to come back
+DEFAULT_DOWN_WINDOW: Final = dt.timedelta(seconds=300)  # outlasts short dips in traffic
 
 Select = Literal["Max", "Min", "Disabled"]
 
 
 @dataclass(frozen=True, slots=True)
 class RateLimit:
-    """At most so much change within a period: `value` pods, or percent of those at the period's start.
+    """A scaling policy: per period, at most `value` pods, or `value` percent of the pods at the period's start.
 
     "Total" is not a policy of Kubernetes' API: it allows scaling up to `value` pods at any time.
     """
@@ -42,7 +40,7 @@ class RateLimit:
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """One direction."""
+    """The scaling rules for one direction."""
 
     window: dt.timedelta
     policies: tuple[RateLimit, ...]
@@ -63,7 +61,7 @@ UP_WITHOUT_BEHAVIOUR: Final = Rules(
 
 @dataclass(frozen=True, slots=True)
 class Recommendation:
-    """What the metrics asked for at some time."""
+    """The replica count that the metrics proposed at a point in time."""
 
     at: dt.datetime
     replicas: int
@@ -82,9 +80,8 @@ class Decision:
     """The replica count after stabilization and limits, with the reasons for the status conditions.
 
     Attributes:
-    replicas: what to set.
-    stable: reason and message of the condition AbleToScale.
-    limited: whether rates or bounds changed the number, with reason and message: the condition ScalingLimited.
+        stable: the reason and message of the AbleToScale condition.
+        limited: the status, reason and message of the ScalingLimited condition.
     """
 
     replicas: int
@@ -94,7 +91,7 @@ class Decision:
 
 def decide(
     current: int,
-    wanted: int,
+    desired: int,
     bounds: tuple[int, int],
     recommendations: Sequence[Recommendation],
     changes: Sequence[ScaleEvent],
@@ -102,22 +99,23 @@ def decide(
     up: Rules = DEFAULT_UP,
     down: Rules = DEFAULT_DOWN,
 ) -> Decision:
-    """The number of pods to set, where there are `current` and the metrics ask for `wanted` now.
+    """Apply stabilization, rate limits and bounds to the replica count `desired`.
 
-    `bounds` are minReplicas and maxReplicas; `recommendations` and `changes` are the earlier ones (`still_needed`,
-    `still_counted`).
+    `bounds` is (minReplicas, maxReplicas). `recommendations` and `changes` are the history of earlier rounds.
     """
     low, high = bounds
     if current > high or current < low:
-        # The bounds were changed, or somebody scaled by hand: at once, whatever was measured.
+        # The bounds changed, or a user scaled the target. Correct the count at once, regardless of the metrics.
         stable = ("SucceededRescale", "the replica count was brought within minReplicas and maxReplicas")
-        many = current > high
-        words = ("TooManyReplicas", "more than the maximum") if many else ("TooFewReplicas", "less than the minimum")
-        return Decision(high if many else low, stable, (True, words[0], _bound(words[1])))
-    steady, stable = _stabilised(current, wanted, recommendations, now, up, down)
-    if steady > current:
+        too_many = current > high
+        violation = (
+            ("TooManyReplicas", "more than the maximum") if too_many else ("TooFewReplicas", "less than the minimum")
+        )
+        return Decision(high if too_many else low, stable, (True, violation[0], _bound_message(violation[1])))
+    stabilized, stable = _stabilised(current, desired, recommendations, now, up, down)
+    if stabilized > current:
         allowed = max(current, _ceiling(current, changes, now, up))
-        if steady > min(allowed, high):
+        if stabilized > min(allowed, high):
             if allowed < high:
                 return Decision(
                     allowed,
@@ -128,10 +126,10 @@ def decide(
                         "the desired replica count is increasing faster than the maximum scale rate",
                     ),
                 )
-            return Decision(high, stable, (True, "TooManyReplicas", _bound("more than the maximum")))
-    elif steady < current:
+            return Decision(high, stable, (True, "TooManyReplicas", _bound_message("more than the maximum")))
+    elif stabilized < current:
         allowed = min(current, _floor(current, changes, now, down))
-        if steady < max(allowed, low):
+        if stabilized < max(allowed, low):
             if allowed > low:
                 return Decision(
                     allowed,
@@ -142,56 +140,58 @@ def decide(
                         "the desired replica count is decreasing faster than the maximum scale rate",
                     ),
                 )
-            return Decision(low, stable, (True, "TooFewReplicas", _bound("less than the minimum")))
-    if steady > high:
-        return Decision(high, stable, (True, "TooManyReplicas", _bound("more than the maximum")))
-    if steady < low:
-        return Decision(low, stable, (True, "TooFewReplicas", _bound("less than the minimum")))
-    return Decision(steady, stable, (False, "DesiredWithinRange", "the desired count is within the acceptable range"))
+            return Decision(low, stable, (True, "TooFewReplicas", _bound_message("less than the minimum")))
+    if stabilized > high:
+        return Decision(high, stable, (True, "TooManyReplicas", _bound_message("more than the maximum")))
+    if stabilized < low:
+        return Decision(low, stable, (True, "TooFewReplicas", _bound_message("less than the minimum")))
+    return Decision(
+        stabilized, stable, (False, "DesiredWithinRange", "the desired count is within the acceptable range")
+    )
 
 
 def still_needed(
     recommendations: Iterable[Recommendation], now: dt.datetime, up: Rules = DEFAULT_UP, down: Rules = DEFAULT_DOWN
 ) -> tuple[Recommendation, ...]:
-    """The recommendations that a later decision can depend on."""
+    """Drop the recommendations that are older than both stabilization windows."""
     longest = max(up.window, down.window)
-    return tuple(one for one in recommendations if one.at > now - longest)
+    return tuple(entry for entry in recommendations if entry.at > now - longest)
 
 
 def still_counted(
     changes: Iterable[ScaleEvent], now: dt.datetime, up: Rules = DEFAULT_UP, down: Rules = DEFAULT_DOWN
 ) -> tuple[ScaleEvent, ...]:
-    """The changes that a later decision can depend on."""
+    """Drop the scaling events that are older than every policy's period."""
     longest = max((policy.period for rules in (up, down) for policy in rules.policies), default=dt.timedelta())
-    return tuple(one for one in changes if one.at > now - longest)
+    return tuple(entry for entry in changes if entry.at > now - longest)
 
 
 def _stabilised(
-    current: int, wanted: int, recommendations: Sequence[Recommendation], now: dt.datetime, up: Rules, down: Rules
+    current: int, desired: int, recommendations: Sequence[Recommendation], now: dt.datetime, up: Rules, down: Rules
 ) -> tuple[int, tuple[str, str]]:
-    ceiling = min([wanted, *(r.replicas for r in recommendations if r.at > now - up.window)])
-    floor = max([wanted, *(r.replicas for r in recommendations if r.at > now - down.window)])
-    steady = min(max(current, ceiling), floor)
-    if steady == wanted:
-        return steady, ("ReadyForNewScale", "recommended size matches current size")
-    if wanted < steady:
-        return steady, (
+    ceiling = min([desired, *(r.replicas for r in recommendations if r.at > now - up.window)])
+    floor = max([desired, *(r.replicas for r in recommendations if r.at > now - down.window)])
+    stabilized = min(max(current, ceiling), floor)
+    if stabilized == desired:
+        return stabilized, ("ReadyForNewScale", "recommended size matches current size")
+    if desired < stabilized:
+        return stabilized, (
             "ScaleDownStabilized",
             "recent recommendations were higher than current one, applying the highest recent recommendation",
         )
-    return steady, (
+    return stabilized, (
         "ScaleUpStabilized",
         "recent recommendations were lower than current one, applying the lowest recent recommendation",
     )
 
 
 def _ceiling(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rules: Rules) -> int:
-    """The most pods allowed, by the rates for scaling up."""
+    """Return the highest replica count that the scale-up policies allow."""
     if rules.select == "Disabled":
         return current
     limits = []
     for policy in rules.policies:
-        start = _at_start(current, changes, now, policy.period)
+        start = _replicas_at_period_start(current, changes, now, policy.period)
         if policy.type == "Total":
             limits.append(policy.value)
         elif policy.type == "Pods":
@@ -202,12 +202,12 @@ def _ceiling(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rule
 
 
 def _floor(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rules: Rules) -> int:
-    """The fewest pods allowed, by the rates for scaling down."""
+    """Return the lowest replica count that the scale-down policies allow."""
     if rules.select == "Disabled":
         return current
     limits = []
     for policy in rules.policies:
-        start = _at_start(current, changes, now, policy.period)
+        start = _replicas_at_period_start(current, changes, now, policy.period)
         if policy.type == "Pods":
             limits.append(start - policy.value)
         else:
@@ -215,10 +215,11 @@ def _floor(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rules:
     return max(0, (min if rules.select == "Max" else max)(limits))
 
 
-def _at_start(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, period: dt.timedelta) -> int:
-    """How many pods there were when the period that ends now began."""
+def _replicas_at_period_start(
+    current: int, changes: Sequence[ScaleEvent], now: dt.datetime, period: dt.timedelta
+) -> int:
     return current - sum(change.pods for change in changes if change.at > now - period)
 
 
-def _bound(what: str) -> str:
-    return f"the desired replica count is {what} replica count"
+def _bound_message(comparison: str) -> str:
+    return f"the desired replica count is {comparison} replica count"

@@ -25,12 +25,11 @@ class ClusterSources:
     """The implementation of `sources.Sources` for a running cluster.
 
     Args:
-        metrics_cache: what agents send; on the leader.
-        prometheus: custom and external metrics; None: there are none.
-        names: the pods of a namespace that a selector finds.
-        resource_of: the resource of a kind, as rules of custom metrics name it ("deployments.apps" of a Deployment).
-            Raises UnusableMetricError.
-        adapters: other servers that have custom or external metrics; they are asked first.
+        metrics_cache: the usage samples that agents send to the leader.
+        prometheus: the source of custom and external metrics, if configured.
+        names: lists the pods in a namespace that match a selector.
+        resource_of: maps an apiVersion and kind to a resource such as "deployments.apps". Raises UnusableMetricError.
+        adapters: registered metrics adapters, which take precedence over Prometheus.
     """
 
     def __init__(
@@ -50,10 +49,10 @@ class ClusterSources:
     async def resource(
         self, namespace: str, selector: Selector, resource: str, container: str = ""
     ) -> Mapping[str, Sample]:
-        """What pods use of cpu or memory, by pod. A pod without the container has no sample."""
+        """Return CPU or memory usage by pod name. Pods that lack the named container are omitted."""
         if resource not in ("cpu", "memory"):
             raise UnusableMetricError(f"no metrics for resource {resource}: only cpu and memory are measured")
-        found = {}
+        samples = {}
         for pod in self._metrics_cache.usage(namespace, selector):
             if container:
                 usage = pod.containers.get(container)
@@ -62,50 +61,52 @@ class ClusterSources:
                 value = usage.cpu_milli if resource == "cpu" else usage.memory_bytes * 1000
             else:
                 value = pod.cpu_milli if resource == "cpu" else pod.memory_bytes * 1000
-            found[pod.name] = Sample(value, pod.at, pod.window)
-        if not found:
+            samples[pod.name] = Sample(value, pod.at, pod.window)
+        if not samples:
             raise UnusableMetricError("no metrics returned from resource metrics API")
-        return found
+        return samples
 
     async def pods(
         self, namespace: str, selector: Selector, metric: str, labels: Selector | None
     ) -> Mapping[str, Sample]:
         """A custom metric of pods."""
-        found = await self._adapters.of_objects(f"namespaces/{namespace}/pods/*", metric, selector, labels)
-        if found is None:
+        samples = await self._adapters.of_objects(f"namespaces/{namespace}/pods/*", metric, selector, labels)
+        if samples is None:
             names = list(self._names(namespace, selector))
-            found = await self._client().of_objects("pods", namespace, names, metric, labels)
-        if not found:
+            samples = await self._client().of_objects("pods", namespace, names, metric, labels)
+        if not samples:
             raise UnusableMetricError(
                 f"no metrics returned from custom metrics API: {metric} has no series for these pods"
             )
-        return found
+        return samples
 
     async def object(
         self, namespace: str, reference: CrossVersionObjectReference, metric: str, labels: Selector | None
     ) -> int:
         """A custom metric of one object."""
         resource, name = self._resource_of(reference.api_version, reference.kind), reference.name
-        own = resource == "namespaces"
-        place = f"namespaces/{name}/metrics" if own else f"namespaces/{namespace}/{resource}/{name}"
-        found = await self._adapters.of_objects(place, metric, None, labels)
-        if found is None:
-            found = await self._client().of_objects(resource, "" if own else namespace, (name,), metric, labels)
-        if reference.name not in found:
+        is_namespace = resource == "namespaces"
+        path = f"namespaces/{name}/metrics" if is_namespace else f"namespaces/{namespace}/{resource}/{name}"
+        samples = await self._adapters.of_objects(path, metric, None, labels)
+        if samples is None:
+            samples = await self._client().of_objects(
+                resource, "" if is_namespace else namespace, (name,), metric, labels
+            )
+        if reference.name not in samples:
             raise UnusableMetricError(
                 f"no metrics returned from custom metrics API: {metric} has no series for "
                 f"{reference.kind}/{reference.name}"
             )
-        return found[reference.name].value
+        return samples[reference.name].value
 
     async def external(self, namespace: str, metric: str, labels: Selector | None) -> int:
         """The sum of an external metric's series; having no series does not count as zero."""
-        found = await self._adapters.external(namespace, metric, labels)
-        if found is None:
-            found = [series.value for series in await self._client().external(namespace, metric, labels)]
-        if not found:
+        values = await self._adapters.external(namespace, metric, labels)
+        if values is None:
+            values = [series.value for series in await self._client().external(namespace, metric, labels)]
+        if not values:
             raise UnusableMetricError(f"no metrics returned from external metrics API: {metric} has no series")
-        return sum(found)
+        return sum(values)
 
     def _client(self) -> Prometheus:
         if self._prometheus is None:

@@ -1,9 +1,10 @@
 """Evaluates a HorizontalPodAutoscaler's measurements: the replica count to set, and the status that explains it.
 
-Each metric proposes a number of pods; the largest counts. A metric that could not be measured proposes nothing, and
-then the number is never lowered: what is not known may be what keeps the pods busy. When no metric could be measured,
-nothing changes. Either way the condition ScalingActive says which and why. Source: KEP-117, Kubernetes' documentation
-of horizontal pod autoscaling and its controller.
+Each metric proposes a replica count, and the largest wins. While any metric is unavailable, the autoscaler does not scale
+down, because that metric might need the pods. If all metrics are unavailable, nothing changes. In both cases, the
+ScalingActive condition gives the reason.
+
+Source: KEP-117, and Kubernetes' documentation and controller for horizontal pod autoscaling.
 """
 
 from __future__ import annotations
@@ -40,21 +41,21 @@ from steersman import quantity
 from steersman.types.autoscaling import HorizontalPodAutoscaler, HPAScalingRules
 
 TOLERANCE: Final = 0.1  # Kubernetes' --horizontal-pod-autoscaler-tolerance
-UNMEASURED: Final = {"type": ""}  # keeps a metric's place in the status: clients find its neighbours by number
+UNMEASURED: Final = {"type": ""}  # a placeholder, because clients match status and spec metrics by position
 
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """What earlier rounds leave to later ones; lost with the leader, as Kubernetes loses it."""
+    """Recent recommendations and scaling events. As in Kubernetes, they are lost when the leader changes."""
 
     recommendations: tuple[Recommendation, ...] = ()
     changes: tuple[ScaleEvent, ...] = ()
 
     @classmethod
     def before(cls, replicas: int, now: dt.datetime) -> History:
-        """Of an autoscaler that is looked at for the first time: as if the pods there are had just been recommended.
+        """Return the initial history, as if the current replica count had just been recommended.
 
-        So scaling down waits its full window after a change of leaders, too.
+        This makes a scale-down wait for its full window after a leader change too.
         """
         return cls((Recommendation(now, replicas),))
 
@@ -70,12 +71,11 @@ class Condition:
 
 
 class Problem(NamedTuple):
-    """A metric that proposes nothing.
+    """A metric that is unavailable.
 
     Attributes:
-        reason: of the event and the condition.
-        message: why.
-        value: what of the metric could not be had.
+        reason, message: for the event and the condition.
+        value: names the missing value, such as "cpu resource metric value".
     """
 
     reason: str
@@ -93,13 +93,13 @@ class Outcome:
     """The result of evaluating an autoscaler.
 
     Attributes:
-    replicas: what to set; None: leave the target alone.
-    desired: what the status reports as desired.
-    why: the reason of a change, as the event states it.
-    metrics: status.currentMetrics, one for each of spec.metrics; that of one without a measurement is `UNMEASURED`.
-    conditions: those to set.
-    problems: the metrics that could not be measured, for events.
-    history: for the next round.
+        replicas: the new replica count, or None if it is unchanged.
+        desired: status.desiredReplicas.
+        why: the reason for a change, for the event.
+        metrics: status.currentMetrics, in the order of spec.metrics. Unavailable metrics are `UNMEASURED`.
+        conditions: the conditions to set.
+        problems: the unavailable metrics, for events.
+        history: the history for the next round.
     """
 
     replicas: int | None
@@ -118,9 +118,9 @@ def evaluate(
     history: History | None,
     now: dt.datetime,
 ) -> Outcome:
-    """Decide about one autoscaler whose target's scale could be read; `measured` belongs to spec.metrics, one each.
+    """Compute an autoscaler's replica count and status.
 
-    Without `history` it is looked at for the first time.
+    `measured` has one entry for each of spec.metrics. `history` is None in the first round.
     """
     spec = autoscaler.spec
     current, low, high = scale.spec_replicas, spec.min_replicas, spec.max_replicas
@@ -142,12 +142,12 @@ def evaluate(
             bounded.replicas,
             f"Current number of replicas {side}",
             conditions=(_rescaled(bounded.replicas), limited),
-            history=_after(history, current, bounded.replicas, now, *rules_of(autoscaler)),
+            history=_updated_history(history, current, bounded.replicas, now, *rules_of(autoscaler)),
         )
-    found, metrics, problems = _proposals(autoscaler, scale, measured, now)
-    best, name = max(found, key=lambda one: one[0].replicas, default=(None, ""))
+    proposals, metrics, problems = _proposals(autoscaler, scale, measured, now)
+    best, name = max(proposals, key=lambda entry: entry[0].replicas, default=(None, ""))
     if best is None or (problems and best.replicas < current):
-        # What could not be measured may be what keeps the pods busy.
+        # Do not scale down: the unavailable metric might need these pods.
         active = Condition("ScalingActive", False, *_inactive(problems))
         return Outcome(
             None, current, metrics=metrics, conditions=(GOT_SCALE, active), problems=problems, history=history
@@ -175,12 +175,12 @@ def evaluate(
         metrics,
         (able, active, Condition("ScalingLimited", *decision.limited)),
         problems,
-        _after(remembered, current, decision.replicas, now, up, down),
+        _updated_history(remembered, current, decision.replicas, now, up, down),
     )
 
 
 def rules_of(autoscaler: HorizontalPodAutoscaler) -> tuple[Rules, Rules]:
-    """How fast it may scale up and down."""
+    """Return the rules for scaling up and for scaling down."""
     behaviour = autoscaler.spec.behavior
     up = behaviour.scale_up if behaviour is not None else None
     down = behaviour.scale_down if behaviour is not None else None
@@ -203,13 +203,15 @@ def _rules(configured: HPAScalingRules | None, default: Rules) -> Rules:
 
 
 def tolerances_of(autoscaler: HorizontalPodAutoscaler) -> Tolerances:
-    """How far from one the ratio must be (KEP-4951 for the behaviours' own)."""
+    """Return the tolerance for each direction. `behavior` may override the default (KEP-4951)."""
     behaviour = autoscaler.spec.behavior
 
-    def of(rules: HPAScalingRules | None) -> float:
+    def tolerance(rules: HPAScalingRules | None) -> float:
         return TOLERANCE if rules is None or rules.tolerance is None else float(quantity.parse(rules.tolerance))
 
-    return Tolerances(of(behaviour.scale_up if behaviour else None), of(behaviour.scale_down if behaviour else None))
+    return Tolerances(
+        tolerance(behaviour.scale_up if behaviour else None), tolerance(behaviour.scale_down if behaviour else None)
+    )
 
 
 def _proposals(
@@ -218,20 +220,20 @@ def _proposals(
     measured: Sequence[Measurement],
     now: dt.datetime,
 ) -> tuple[list[tuple[Proposal, str]], tuple[dict[str, Any], ...], tuple[Problem, ...]]:
-    """What the metrics propose, by name; their entries in the status; what is wrong with those that propose nothing."""
-    found, statuses, problems = [], [], []
-    for metric, one in zip(autoscaler.spec.metrics, measured, strict=True):
+    """Return the proposals with their metrics' names, the status entries, and the unavailable metrics."""
+    proposals, statuses, problems = [], [], []
+    for metric, measurement in zip(autoscaler.spec.metrics, measured, strict=True):
         try:
-            if one.problem:
-                raise UnusableMetricError(f"unable to get {metric_key(metric)}: {one.problem}")
-            proposal = propose(metric, scale, one, tolerances_of(autoscaler), now)
+            if measurement.problem:
+                raise UnusableMetricError(f"unable to get {metric_key(metric)}: {measurement.problem}")
+            proposal = propose(metric, scale, measurement, tolerances_of(autoscaler), now)
         except UnusableMetricError as error:
             problems.append(Problem(f"FailedGet{metric.type}Metric", failed_for(metric, str(error)), value_of(metric)))
             statuses.append(UNMEASURED)
             continue
-        found.append((proposal, name_of(metric)))
+        proposals.append((proposal, name_of(metric)))
         statuses.append(status_of(metric, proposal))
-    return found, tuple(statuses), tuple(problems)
+    return proposals, tuple(statuses), tuple(problems)
 
 
 def _rescaled(replicas: int) -> Condition:
@@ -244,6 +246,8 @@ def _inactive(problems: Sequence[Problem]) -> tuple[str, str]:
     return reason, f"the HPA was unable to compute the replica count: {message}"
 
 
-def _after(history: History, current: int, replicas: int, now: dt.datetime, up: Rules, down: Rules) -> History:
+def _updated_history(
+    history: History, current: int, replicas: int, now: dt.datetime, up: Rules, down: Rules
+) -> History:
     changes = history.changes if replicas == current else (*history.changes, ScaleEvent(now, replicas - current))
     return History(still_needed(history.recommendations, now, up, down), still_counted(changes, now, up, down))

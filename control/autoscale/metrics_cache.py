@@ -1,11 +1,13 @@
 """The resource usage of pods, nodes and volumes: the latest samples from every agent, in the leader's memory.
 
-Agents measure and send (`node.metrics`); their sessions hand each message to `MetricsCache.update`, where it replaces
-what that node said before, so a pod that is gone vanishes with the next message. Nothing is stored: each sample carries
-the span that its CPU time was used in, and an agent repeats its last one when a session begins, so a new leader knows
-everything as soon as the agents have found it. Times are counted back from this member's clock; an agent's is not used.
+Agents send samples (`node.metrics`), and their sessions pass each message to `MetricsCache.update`. A message replaces the
+node's previous one, so a deleted pod disappears with the next message.
 
-Readers get no answer rather than an old one: the samples of a node that has been silent for a few intervals are ignored.
+Nothing is persisted. Each sample includes the window of its CPU time, and an agent resends its last message when a
+session starts, so a new leader has complete data as soon as the agents connect. Timestamps are computed from a sample's
+age and this member's clock. The agent's wall clock is not used.
+
+A node's samples expire after a few missed intervals, because no data is safer than stale data.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from steersman.clock import Clock
 from steersman.selectors import Selector
 from steersman.v1 import node_pb2
 
-# Missed before a node's samples no longer count; the autoscaler then knows that it does not know.
+# After this many missed intervals, a node's samples expire, and the autoscaler treats them as missing.
 STALE_INTERVALS: Final = 3.0
 STALE_AT_LEAST_S: Final = 10.0  # a short interval must not make a busy agent's samples vanish
 
@@ -31,7 +33,7 @@ Labels = Mapping[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What something uses: CPU in billionths of a core over the window, memory's working set in bytes."""
+    """Average CPU usage in nanocores, and the memory working set in bytes."""
 
     cpu_nano: int
     memory_bytes: int
@@ -44,7 +46,7 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class PodUsage:
-    """What a pod's running containers use, measured `at` a time; the CPU is a mean over the `window` before it."""
+    """The usage of a pod's running containers. CPU is averaged over the `window` that ends `at`."""
 
     namespace: str
     name: str
@@ -55,23 +57,23 @@ class PodUsage:
 
     @property
     def cpu_nano(self) -> int:
-        """Of all containers."""
+        """The total of all containers."""
         return sum(usage.cpu_nano for usage in self.containers.values())
 
     @property
     def cpu_milli(self) -> int:
-        """Of all containers."""
+        """The total of all containers, rounded up."""
         return -(-self.cpu_nano // 1_000_000)
 
     @property
     def memory_bytes(self) -> int:
-        """Of all containers."""
+        """The total of all containers."""
         return sum(usage.memory_bytes for usage in self.containers.values())
 
 
 @dataclass(frozen=True, slots=True)
 class NodeUsage:
-    """What a whole node uses."""
+    """The usage of a whole node."""
 
     name: str
     at: dt.datetime
@@ -81,7 +83,7 @@ class NodeUsage:
 
 @dataclass(frozen=True, slots=True)
 class ClaimUsage:
-    """How full a claim's volume is, in bytes. `enforced`: more than its capacity can't be written."""
+    """The disk usage of a claim's volume, in bytes. If `enforced`, writes beyond its capacity fail."""
 
     namespace: str
     name: str
@@ -96,7 +98,7 @@ class ClaimUsage:
 class _NodeReport:
     """One node's last message."""
 
-    taken: float  # monotonic
+    measured_at: float  # monotonic
     stale_after: float
     node: NodeUsage | None
     pods: list[PodUsage]
@@ -107,7 +109,7 @@ class MetricsCache:
     """The latest usage samples of every node.
 
     Args:
-        labels: a pod's labels by namespace and name, None when there is no such pod; called only for readings with a selector.
+        labels: returns a pod's labels by namespace and name, or None if it does not exist. Used only for selectors.
     """
 
     def __init__(self, clock: Clock, labels: Callable[[str, str], Labels | None]) -> None:
@@ -119,7 +121,7 @@ class MetricsCache:
     # --- for node sessions ---
 
     def update(self, node: str, samples: node_pb2.ResourceSamples) -> None:
-        """What an agent measured."""
+        """Replace a node's samples with its latest report."""
         age = samples.age_ms / 1e3
         at = self._clock.now() - dt.timedelta(seconds=age)
         interval = samples.interval_ms / 1e3
@@ -129,7 +131,7 @@ class MetricsCache:
         usage = _usage(samples.node)
         if usage is not None:
             report.node = NodeUsage(node, at, dt.timedelta(milliseconds=samples.node.window_ms), usage)
-        report.pods = [found for pod in samples.pods if (found := _pod(pod, at)) is not None]
+        report.pods = [pod_usage for pod in samples.pods if (pod_usage := _pod(pod, at)) is not None]
         report.claims = [_claim(claim, at) for claim in samples.claims]
         self._nodes[node] = report
         used = [((pod.namespace, pod.name), pod.cpu_nano, pod.memory_bytes) for pod in report.pods]
@@ -138,26 +140,26 @@ class MetricsCache:
         self.history.take(node, at.timestamp(), used)
 
     def clear(self) -> None:
-        """Forget everything: the member no longer leads."""
+        """Drop all samples. Call this when the member loses leadership."""
         self._nodes.clear()
         self.history.clear()
 
     # --- for readers ---
 
     def usage(self, namespace: str = "", selector: Selector | None = None) -> Sequence[PodUsage]:
-        """What the pods of a namespace ("": of all) use, those whose labels match; by namespace and name.
+        """Return the usage of the matching pods in a namespace ("" for all), sorted by namespace and name.
 
-        A pod is missing while it is too young to have been measured, or its node is silent.
+        Pods that have not been measured yet, or whose node is silent, are omitted.
         """
-        found: dict[tuple[str, str], PodUsage] = {}
+        latest: dict[tuple[str, str], PodUsage] = {}
         for report in self._fresh():
             for pod in report.pods:
                 if namespace in ("", pod.namespace) and (selector is None or self._matches(pod, selector)):
-                    found[pod.namespace, pod.name] = pod
-        return [found[key] for key in sorted(found)]
+                    latest[pod.namespace, pod.name] = pod
+        return [latest[key] for key in sorted(latest)]
 
     def pod_usage(self, namespace: str, name: str) -> PodUsage | None:
-        """What one pod uses."""
+        """Return a pod's latest usage, if it is known."""
         for report in reversed(self._fresh()):
             for pod in report.pods:
                 if pod.name == name and pod.namespace == namespace:
@@ -165,37 +167,37 @@ class MetricsCache:
         return None
 
     def claims(self, namespace: str = "") -> Sequence[ClaimUsage]:
-        """The claims of a namespace ("": of all) that pods use, by namespace and name."""
-        found = {(one.namespace, one.name): one for report in self._fresh() for one in report.claims}
-        return [found[key] for key in sorted(found) if namespace in ("", key[0])]
+        """Return the usage of mounted claims in a namespace ("" for all), sorted by namespace and name."""
+        latest = {(claim.namespace, claim.name): claim for report in self._fresh() for claim in report.claims}
+        return [latest[key] for key in sorted(latest) if namespace in ("", key[0])]
 
     def node_usage(self, name: str) -> NodeUsage | None:
-        """What a node uses; None when it is silent or has only just begun."""
+        """Return a node's usage, or None if it is silent or has not been measured yet."""
         report = self._nodes.get(name)
         return report.node if report is not None and self._is_fresh(report) else None
 
     def nodes(self) -> Sequence[NodeUsage]:
-        """What all nodes use, by name."""
+        """Return the usage of all nodes, sorted by name."""
         return sorted((report.node for report in self._fresh() if report.node is not None), key=lambda node: node.name)
 
     def collect(self) -> Iterable[Metric]:
-        """For prometheus-client: how old what is known of each node is."""
+        """Export the age of each node's last sample to prometheus-client."""
         family = GaugeMetricFamily(
             "steersman_usage_age_seconds", "Time since the node's last usage sample", labels=("node",)
         )
         now = self._clock.monotonic()
         for name, report in list(self._nodes.items()):
-            family.add_metric((name,), now - report.taken)
+            family.add_metric((name,), now - report.measured_at)
         yield family
 
     def _fresh(self) -> list[_NodeReport]:
-        """The samples that still count, oldest first: for a pod that moved, the newest comes last."""
+        """Drop expired reports. Return the rest oldest first, so that a moved pod's newest sample comes last."""
         for name in [name for name, report in self._nodes.items() if not self._is_fresh(report)]:
             del self._nodes[name]
-        return sorted(self._nodes.values(), key=lambda report: report.taken)
+        return sorted(self._nodes.values(), key=lambda report: report.measured_at)
 
     def _is_fresh(self, report: _NodeReport) -> bool:
-        return self._clock.monotonic() - report.taken <= report.stale_after
+        return self._clock.monotonic() - report.measured_at <= report.stale_after
 
     def _matches(self, pod: PodUsage, selector: Selector) -> bool:
         labels = self._labels(pod.namespace, pod.name)
@@ -203,7 +205,7 @@ class MetricsCache:
 
 
 def _usage(sample: node_pb2.UsageSample) -> Usage | None:
-    """None while the window is too short to compute a rate."""
+    """Convert a sample, or return None if its window is too short to compute a rate."""
     if not sample.window_ms:
         return None
     return Usage(sample.window_cpu_ns * 1000 // sample.window_ms, sample.memory_bytes)
@@ -222,7 +224,7 @@ def _claim(sample: node_pb2.ClaimSample, at: dt.datetime) -> ClaimUsage:
 
 
 def _pod(sample: node_pb2.PodSample, at: dt.datetime) -> PodUsage | None:
-    """None unless every container that runs was measured: half a pod's load would look like less load."""
+    """Convert a pod's sample. Return None if a container was not measured, because a partial sum would mislead."""
     containers: dict[str, Usage] = {}
     for container in sample.containers:
         usage = _usage(container.usage)

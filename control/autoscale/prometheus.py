@@ -1,8 +1,8 @@
 """Reads custom and external metrics from Prometheus, with queries that the operator configures.
 
-The configuration (`--autoscaler-metrics FILE`, YAML) names the server and, for each metric, a query in which these
-stand for what is asked: `$namespace`; `$names`, the objects' names as a regular expression; `$labels`, further matchers
-from the metric's selector (each preceded by a comma, so that it can end a list of them):
+The YAML file of `--autoscaler-metrics` names the server, and has a query for each metric. A query can use three
+placeholders: `$namespace`, `$names` (the object names as a regular expression), and `$labels` (matchers from the
+metric's selector, each preceded by a comma, so that they can follow other matchers):
 
     prometheus: http://172.29.0.3:9090
     custom:                     # custom.metrics.k8s.io: of pods and other objects
@@ -14,8 +14,7 @@ from the metric's selector (each preceded by a comma, so that it can end a list 
       - name: queue_messages
         query: sum by (queue) (queue_messages{namespace="$namespace"$labels})
 
-A Prometheus that is dead, slow or answers nonsense is a metric without a value, never a zero; so is a query without
-series.
+If Prometheus is down, times out, or returns an invalid or empty result, the metric is unavailable. It never counts as zero.
 """
 
 from __future__ import annotations
@@ -38,10 +37,10 @@ from steersman import goyaml
 from steersman.selectors import Selector
 from steersman.texts import read_text
 
-ANSWER_S: Final = 8.0  # less than the autoscaler waits for all its metrics
-CONNECT_S: Final = 2.0  # a host that is off answers nothing: all autoscalers of a round wait this long
-ANSWER_BYTES: Final = 8 << 20  # of one query; more is a query that forgot to sum
-WINDOW: Final = dt.timedelta(minutes=1)  # what a series is taken to be averaged over: queries say it themselves
+QUERY_TIMEOUT_S: Final = 8.0  # shorter than the autoscaler's own timeout for a metric
+CONNECT_TIMEOUT_S: Final = 2.0  # short, because an unreachable host delays all autoscalers of a round by this long
+MAX_RESPONSE_BYTES: Final = 8 << 20  # a larger response usually means that the query lacks an aggregation
+WINDOW: Final = dt.timedelta(minutes=1)  # the assumed averaging window; the real one is part of the query
 
 # URL and query parameters -> body; raises OSError, TimeoutError.
 Fetch = Callable[[str, Mapping[str, str]], Awaitable[bytes]]
@@ -66,7 +65,7 @@ class CustomRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def _singular(plural: str) -> str:
-    """Of a resource's name.
+    """Return the singular of a resource name.
 
     >>> _singular("pods"), _singular("ingresses"), _singular("networkpolicies")
     ('pod', 'ingress', 'networkpolicy')
@@ -84,7 +83,7 @@ class ExternalRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The file."""
+    """The contents of the `--autoscaler-metrics` file."""
 
     prometheus: str
     custom: tuple[CustomRule, ...] = ()
@@ -94,26 +93,26 @@ class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def read_configuration(path: Path) -> Configuration:
     """Read the file. Raises ConfigurationError."""
     try:
-        found = msgspec.convert(goyaml.load(read_text(path)), Configuration)
+        configuration = msgspec.convert(goyaml.load(read_text(path)), Configuration)
     except OSError as error:
         raise ConfigurationError(f"{path}: {error.strerror}") from None
     except ValueError as error:
         raise ConfigurationError(f"{path}: {' '.join(str(error).split())}") from None
-    if not found.prometheus.startswith(("http://", "https://")):
+    if not configuration.prometheus.startswith(("http://", "https://")):
         raise ConfigurationError(
-            f"{path}: prometheus must be a URL such as http://127.0.0.1:9090, not {found.prometheus!r}"
+            f"{path}: prometheus must be a URL such as http://127.0.0.1:9090, not {configuration.prometheus!r}"
         )
-    rules = Counter((rule.name, rule.resource) for rule in found.custom)
-    rules.update((rule.name, "external") for rule in found.external)
-    twice = {name for (name, _), count in rules.items() if count > 1}
-    if twice:
-        raise ConfigurationError(f"{path}: duplicate rules for {', '.join(sorted(twice))}")
-    return found
+    rules = Counter((rule.name, rule.resource) for rule in configuration.custom)
+    rules.update((rule.name, "external") for rule in configuration.external)
+    duplicates = {name for (name, _), count in rules.items() if count > 1}
+    if duplicates:
+        raise ConfigurationError(f"{path}: duplicate rules for {', '.join(sorted(duplicates))}")
+    return configuration
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One series of an answer: its labels, thousandths, and its timestamp."""
+    """One series of a query result. `value` is in thousandths."""
 
     labels: Mapping[str, str]
     value: int
@@ -122,7 +121,7 @@ class Series:
 
 @dataclass(frozen=True, slots=True)
 class Prometheus:
-    """The metrics that the configuration describes."""
+    """Queries Prometheus for the configured metrics."""
 
     configuration: Configuration
     fetch: Fetch
@@ -130,39 +129,41 @@ class Prometheus:
     async def of_objects(
         self, resource: str, namespace: str, names: Iterable[str], metric: str, labels: Selector | None = None
     ) -> Mapping[str, Sample]:
-        """A metric of some objects, by name; those without a series are missing. Raises UnusableMetricError."""
-        rule = next((one for one in self.configuration.custom if (one.name, one.resource) == (metric, resource)), None)
+        """Return a custom metric by object name, omitting objects without a series. Raises UnusableMetricError."""
+        rule = next(
+            (rule for rule in self.configuration.custom if (rule.name, rule.resource) == (metric, resource)), None
+        )
         if rule is None:
             raise UnusableMetricError(f"--autoscaler-metrics has no rule for the metric {metric} of {resource}")
-        wanted = "|".join(re.escape(name) for name in names) or "^$"
-        series = await self.ask(_filled(rule.query, namespace, wanted, labels))
+        name_pattern = "|".join(re.escape(name) for name in names) or "^$"
+        series = await self.ask(_substitute(rule.query, namespace, name_pattern, labels))
         return {
-            one.labels[rule.series_label]: Sample(one.value, one.at, WINDOW)
-            for one in series
-            if rule.series_label in one.labels
+            entry.labels[rule.series_label]: Sample(entry.value, entry.at, WINDOW)
+            for entry in series
+            if rule.series_label in entry.labels
         }
 
     async def external(self, namespace: str, metric: str, labels: Selector | None = None) -> Sequence[Series]:
         """The series of an external metric, if there are any. Raises UnusableMetricError."""
-        rule = next((one for one in self.configuration.external if one.name == metric), None)
+        rule = next((rule for rule in self.configuration.external if rule.name == metric), None)
         if rule is None:
             raise UnusableMetricError(f"--autoscaler-metrics has no rule for the external metric {metric}")
-        return await self.ask(_filled(rule.query, namespace, ".*", labels))
+        return await self.ask(_substitute(rule.query, namespace, ".*", labels))
 
     async def ask(self, query: str) -> Sequence[Series]:
         """The series of an instant query. Raises UnusableMetricError."""
         url = f"{self.configuration.prometheus.rstrip('/')}/api/v1/query"
         try:
             body = await self.fetch(url, {"query": query})
-            answer = msgspec.json.decode(body)
-            if answer.get("status") != "success":
+            response = msgspec.json.decode(body)
+            if response.get("status") != "success":
                 raise UnusableMetricError(
-                    f"Prometheus at {self.configuration.prometheus} rejected the query: {answer.get('error')}"
+                    f"Prometheus at {self.configuration.prometheus} rejected the query: {response.get('error')}"
                 )
-            return _series(answer["data"])
+            return _series(response["data"])
         except (OSError, TimeoutError) as error:
-            why = str(error) or "timed out"
-            raise UnusableMetricError(f"cannot query Prometheus at {self.configuration.prometheus}: {why}") from None
+            reason = str(error) or "timed out"
+            raise UnusableMetricError(f"cannot query Prometheus at {self.configuration.prometheus}: {reason}") from None
         except (msgspec.DecodeError, KeyError, TypeError, ValueError, AttributeError) as error:
             if isinstance(error, UnusableMetricError):
                 raise
@@ -172,43 +173,43 @@ class Prometheus:
 
 
 def prometheus_of(path: Path | None) -> Prometheus | None:
-    """The Prometheus that a file describes, asked over HTTP; None without a file. Raises ConfigurationError."""
+    """Build a client from a configuration file, or return None without a file. Raises ConfigurationError."""
     return Prometheus(read_configuration(path), fetch) if path is not None else None
 
 
 async def fetch(url: str, parameters: Mapping[str, str]) -> bytes:
-    """The body of a GET. Raises OSError, TimeoutError; an answer that is too long is an OSError, too."""
+    """Return the body of a GET response. Raises TimeoutError, or OSError, also for an oversized response."""
     try:
-        limits = aiohttp.ClientTimeout(total=ANSWER_S, sock_connect=CONNECT_S)
+        limits = aiohttp.ClientTimeout(total=QUERY_TIMEOUT_S, sock_connect=CONNECT_TIMEOUT_S)
         async with aiohttp.ClientSession(timeout=limits) as session, session.get(url, params=parameters) as response:
-            return await body_of(response, ANSWER_BYTES)
+            return await body_of(response, MAX_RESPONSE_BYTES)
     except aiohttp.ClientError as error:
         raise OSError(str(error)) from None
 
 
 def _series(data: Mapping[str, Any]) -> Sequence[Series]:
-    """A vector or a scalar; NaN and infinite values are dropped."""
+    """Parse a vector or scalar result. Drop NaN and infinite values."""
     rows = [{"metric": {}, "value": data["result"]}] if data["resultType"] == "scalar" else data["result"]
     if data["resultType"] not in ("scalar", "vector"):
         raise UnusableMetricError(
             f"the query returns a {data['resultType']}: it must return a scalar or an instant vector"
         )
-    found = []
+    series = []
     for row in rows:
         at, text = row["value"]
         value = float(text)
         if math.isfinite(value):
-            found.append(Series(row["metric"], round(value * 1000), dt.datetime.fromtimestamp(at, dt.UTC)))
-    return found
+            series.append(Series(row["metric"], round(value * 1000), dt.datetime.fromtimestamp(at, dt.UTC)))
+    return series
 
 
-def _filled(query: str, namespace: str, names: str, labels: Selector | None) -> str:
+def _substitute(query: str, namespace: str, names: str, labels: Selector | None) -> str:
     values = {"namespace": _quoted(namespace), "names": _quoted(names), "labels": matchers(labels)}
-    return re.sub(r"\$(namespace|names|labels)\b", lambda found: values[found[1]], query)
+    return re.sub(r"\$(namespace|names|labels)\b", lambda match: values[match[1]], query)
 
 
 def matchers(labels: Selector | None) -> str:
-    """A selector as PromQL's matchers, each preceded by a comma. Raises UnusableMetricError for what PromQL cannot say."""
+    """Convert a selector to PromQL matchers, each after a comma. Raise UnusableMetricError if that is impossible."""
     terms = []
     for requirement in labels.requirements if labels is not None else ():
         name = requirement.key

@@ -33,13 +33,13 @@ class Scale:
 
 @dataclass(frozen=True, slots=True)
 class Measurement:
-    """What one metric measured: by pod, or one number; or why it could not be.
+    """The result of querying one metric.
 
     Attributes:
-        samples: of metrics of pods.
-        value: of others, thousandths.
-        pods: those that the scale's selector finds, with what they request of the resource that is measured.
-        problem: why there is neither.
+        samples: the values by pod name, for per-pod metrics.
+        value: the value in thousandths, for Object and External metrics.
+        problem: the error, if the query failed.
+        pods: the target's pods, with their requests for the measured resource.
     """
 
     samples: Mapping[str, Sample] = field(default_factory=dict)
@@ -49,7 +49,7 @@ class Measurement:
 
 
 def source_of(metric: MetricSpec) -> Any:
-    """The part of a metric that its type names."""
+    """Return the source field that a metric's `type` selects."""
     return {
         "Resource": metric.resource,
         "ContainerResource": metric.container_resource,
@@ -62,7 +62,7 @@ def source_of(metric: MetricSpec) -> Any:
 def propose(
     metric: MetricSpec, scale: Scale, measured: Measurement, tolerances: Tolerances, now: dt.datetime
 ) -> Proposal:
-    """What one metric asks for. Raises UnusableMetricError."""
+    """Compute the replica count for one metric. Raises UnusableMetricError."""
     source = source_of(metric)
     if source is None:
         raise UnusableMetricError(f"the metric of type {metric.type!r} has no source of that type")
@@ -104,7 +104,7 @@ def propose(
 
 
 def name_of(metric: MetricSpec) -> str:
-    """A metric as conditions and events name it."""
+    """Name a metric for conditions and events."""
     source = source_of(metric)
     match metric.type:
         case "Resource" | "ContainerResource":
@@ -140,7 +140,7 @@ def status_of(metric: MetricSpec, proposal: Proposal) -> dict[str, Any]:
 
 
 def metric_key(metric: MetricSpec) -> str:
-    """A metric as what was asked of its source."""
+    """Name a metric for the message "unable to get …"."""
     source = source_of(metric)
     match metric.type:
         case "Resource" | "ContainerResource":
@@ -153,7 +153,7 @@ def metric_key(metric: MetricSpec) -> str:
 
 
 def failed_for(metric: MetricSpec, problem: str) -> str:
-    """Why a metric proposes nothing, in the words of Kubernetes' events."""
+    """Format a metric's error as Kubernetes' events do."""
     if metric.type not in ("Resource", "ContainerResource"):
         return problem
     source = source_of(metric)
@@ -162,7 +162,7 @@ def failed_for(metric: MetricSpec, problem: str) -> str:
 
 
 def value_of(metric: MetricSpec) -> str:
-    """A metric's value, as the event about all metrics names the first that failed."""
+    """Name a metric's value for the FailedComputeMetricsReplicas event."""
     source = source_of(metric)
     match metric.type:
         case "Resource":

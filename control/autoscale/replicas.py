@@ -1,14 +1,16 @@
-"""From one metric to a number of pods.
+"""Computes a replica count from one metric.
 
-The idea is one line: pods × (measured / wanted), rounded up, and no change while the ratio is within a tolerance of
-one. The rest is about pods that say nothing. Pods being deleted or failed do not count. Pods that are not ready yet
-(for CPU: that have just started, whose use is that of starting) and pods without a measurement are set aside first;
-when there are any, the ratio is worked out again with the assumption that changes least: while scaling up they use
-nothing, while scaling down they use the full target. If that reverses the direction, nothing changes. So missing
-measurements can delay a change, and never cause one.
+The formula is ceil(pods × measured / target). Nothing changes while the ratio is within the tolerance of 1.
 
-Numbers are integers in thousandths ("milli"): of a core, a byte, a request per second. Source: the algorithm details in
-Kubernetes' documentation of horizontal pod autoscaling, and k8s.io/kubernetes/pkg/controller/podautoscaler
+Terminating and finished pods are ignored. Pods without a sample and unready pods are excluded from the first
+calculation. For CPU, a pod that has just started counts as unready, because startup load is not typical. If any pods
+were excluded, the ratio is recomputed conservatively: in a scale-up they count as idle, and in a scale-down pods
+without a sample count as fully loaded. If that reverses the direction, nothing changes. Missing samples can therefore
+delay scaling, but never cause it.
+
+Values are integers in thousandths of their unit, such as millicores.
+
+Source: Kubernetes' documentation of the algorithm, and k8s.io/kubernetes/pkg/controller/podautoscaler
 (replica_calculator).
 """
 
@@ -20,9 +22,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-# After a pod's start its CPU counts only while it is ready throughout.
+# For this long after a pod's start, a CPU sample counts only if the pod was ready for the sample's whole window.
 CPU_INITIALIZATION: Final = dt.timedelta(minutes=5)
-INITIAL_READINESS_DELAY: Final = dt.timedelta(seconds=30)  # not ready so soon after its start: not ready *yet*
+# a pod that turned unready this soon after its start has never been ready
+INITIAL_READINESS_DELAY: Final = dt.timedelta(seconds=30)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +33,9 @@ class Sample:
     """One pod's measured value.
 
     Attributes:
-        value: thousandths.
-        at: the end of what was measured.
-        window: over how long it was averaged.
+        value: in thousandths of the metric's unit.
+        at: the end of the window.
+        window: the period over which the value was averaged.
     """
 
     value: int
@@ -42,15 +45,15 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class PodMetricsInfo:
-    """The parts of a pod that matter here.
+    """The pod fields that the replica calculation needs.
 
     Attributes:
         phase: Pending, Running, Succeeded, Failed or Unknown.
-        ready: its condition Ready; None: it has none.
+        ready: the status of its Ready condition, or None if it has none.
         ready_changed: when that condition last changed.
         started: status.startTime.
-        requests: by container, thousandths of the resource that is scaled on; None where a container requests none.
-        whole: what the pod requests as one (KEP-2837), which then counts instead of its containers' sum.
+        requests: each container's request for the measured resource, in thousandths. None if it has no request.
+        pod_request: the pod-level request (KEP-2837), which overrides the sum of the containers.
     """
 
     name: str
@@ -60,31 +63,30 @@ class PodMetricsInfo:
     ready_changed: dt.datetime | None = None
     started: dt.datetime | None = None
     requests: Mapping[str, int | None] = field(default_factory=dict)
-    whole: int | None = None
+    pod_request: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Tolerances:
-    """How far from one the ratio must be before anything changes, by direction (0.1 = 10 %)."""
+    """How far the usage ratio may differ from 1 without scaling, in each direction. 0.1 means 10%."""
 
     up: float = 0.1
     down: float = 0.1
 
     def cover(self, ratio: float) -> bool:
-        """Whether a ratio is close enough to one."""
+        """Return whether a usage ratio is within the tolerances."""
         return 1.0 - self.down <= ratio <= 1.0 + self.up
 
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """What one metric asks for.
+    """The replica count that one metric proposes, with the measured values.
 
     Attributes:
-        replicas: pods.
-        average: measured, thousandths per pod; None where the metric is of something else.
-        utilization: measured, percent of what the pods request; None for absolute targets.
-        value: measured, thousandths, of a metric that is not per pod.
-        reason: one sentence.
+        reason: a sentence that explains the count.
+        average: the value per pod, in thousandths. None for Value targets.
+        utilization: the percentage of the pods' requests. None for absolute targets.
+        value: the value in thousandths, for Value targets.
     """
 
     replicas: int
@@ -95,12 +97,12 @@ class Proposal:
 
 
 class UnusableMetricError(ValueError):
-    """A metric says nothing about the number of pods; the message says why."""
+    """A metric is unavailable, or cannot give a replica count. The message says why."""
 
 
 @dataclass(frozen=True, slots=True)
 class Groups:
-    """Pods by what their measurements are worth."""
+    """Pod names, grouped by whether their samples can be used."""
 
     ready: tuple[str, ...]
     unready: frozenset[str]
@@ -109,7 +111,7 @@ class Groups:
 
 
 def group(pods: Iterable[PodMetricsInfo], samples: Mapping[str, Sample], now: dt.datetime, *, cpu: bool) -> Groups:
-    """Sort pods by what their measurements are worth; `cpu` applies the rules for pods that have just started."""
+    """Group pods by whether their samples can be used. With `cpu`, starting pods count as unready."""
     ready, unready, missing, ignored = [], set(), set(), set()
     for pod in pods:
         sample = samples.get(pod.name)
@@ -119,20 +121,20 @@ def group(pods: Iterable[PodMetricsInfo], samples: Mapping[str, Sample], now: dt
             unready.add(pod.name)
         elif sample is None:
             missing.add(pod.name)
-        elif cpu and _starting(pod, sample, now):
+        elif cpu and _is_starting(pod, sample, now):
             unready.add(pod.name)
         else:
             ready.append(pod.name)
     return Groups(tuple(ready), frozenset(unready), frozenset(missing), frozenset(ignored))
 
 
-def _starting(pod: PodMetricsInfo, sample: Sample, now: dt.datetime) -> bool:
-    """Whether a pod's CPU is that of starting rather than of working."""
+def _is_starting(pod: PodMetricsInfo, sample: Sample, now: dt.datetime) -> bool:
+    """Return whether a CPU sample may reflect a pod's startup instead of its normal load."""
     if pod.ready is None or pod.started is None:
         return True
     changed = pod.ready_changed or pod.started
     if pod.started + CPU_INITIALIZATION > now:
-        # Measured before it was ready throughout: that says nothing about it now.
+        # Ignore a sample whose window began before the pod was ready.
         return not pod.ready or sample.at < changed + sample.window
     return not pod.ready and pod.started + INITIAL_READINESS_DELAY > changed  # has never been ready
 
@@ -148,13 +150,12 @@ def by_utilization(
     container: str = "",
     tolerances: Tolerances | None = None,
 ) -> Proposal:
-    """Pods so that they use `target` percent of what they request, on average.
+    """Propose the replica count at which pods use `target` percent of their requests, on average.
 
-    `current` is how many the target of scaling has in its spec; with `container`, samples and requests are of that
-    container only.
+    `current` is the workload's spec.replicas. With `container`, only that container's samples and requests count.
 
     Raises:
-        UnusableMetricError: no pods, no measurement, a container that requests nothing.
+        UnusableMetricError: there are no pods or no samples, or a container has no request.
     """
     groups = group(_require_pods(pods), samples, now, cpu=resource == "cpu")
     used = {name: samples[name].value for name in groups.ready}
@@ -171,11 +172,11 @@ def by_utilization(
     def ratio_of(values: Mapping[str, int]) -> float:
         return sum(values.values()) * 100 // sum(requested[name] for name in values) / target
 
-    # percent: a pod without a measurement may use all it requests, or as much as the target
+    # In a scale-down, assume that a pod without a sample uses 100% of its request, or the target if that is higher.
     fallback = max(100, target)
     assumed = {name: requested[name] * fallback // 100 for name in groups.missing}
-    replicas, why = _weigh(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
-    return Proposal(replicas, f"{utilization} % of the requests, target {target} %: {why}", average, utilization)
+    replicas, reason = _replica_count(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
+    return Proposal(replicas, f"{utilization} % of the requests, target {target} %: {reason}", average, utilization)
 
 
 def by_average(
@@ -188,10 +189,10 @@ def by_average(
     resource: str = "",
     tolerances: Tolerances | None = None,
 ) -> Proposal:
-    """Pods so that each measures `target` thousandths on average: a resource's absolute use, or a metric of pods.
+    """Propose the replica count at which a per-pod metric averages `target` thousandths.
 
     Raises:
-        UnusableMetricError: no pods, no measurement.
+        UnusableMetricError: there are no pods or no samples.
     """
     groups = group(_require_pods(pods), samples, now, cpu=resource == "cpu")
     used = {name: samples[name].value for name in groups.ready}
@@ -203,19 +204,21 @@ def by_average(
         return sum(values.values()) // len(values) / target
 
     assumed = dict.fromkeys(groups.missing, target)
-    replicas, why = _weigh(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
-    return Proposal(replicas, f"{_format_quantity(average)} per pod, target {_format_quantity(target)}: {why}", average)
+    replicas, reason = _replica_count(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
+    return Proposal(
+        replicas, f"{_format_quantity(average)} per pod, target {_format_quantity(target)}: {reason}", average
+    )
 
 
 def by_value(
     current: int, target: int, measured: int, pods: Sequence[PodMetricsInfo], *, tolerances: Tolerances | None = None
 ) -> Proposal:
-    """Pods so that one number about something else (an object, a queue) comes to `target` thousandths.
+    """Propose the replica count at which an Object or External metric reaches `target` thousandths.
 
-    Works from zero pods, too: then the ratio alone counts.
+    When scaling from zero, the count is the usage ratio, rounded up.
 
     Raises:
-        UnusableMetricError: there should be pods, and are none.
+        UnusableMetricError: the workload has replicas, but no pod matches its selector.
     """
     ratio = measured / target
     summary = f"{_format_quantity(measured)} measured, target {_format_quantity(target)}"
@@ -228,7 +231,7 @@ def by_value(
 
 
 def by_total(replicas: int, target: int, measured: int, *, tolerances: Tolerances | None = None) -> Proposal:
-    """Pods so that a total, shared by the `replicas` that there are (status.replicas), comes to `target` thousandths each."""
+    """Propose the replica count that divides a total into `target` per pod. `replicas` is status.replicas."""
     ratio = measured / (target * replicas) if replicas else math.inf
     summary = f"{_format_quantity(measured)} in total, target {_format_quantity(target)} per pod"
     average = -(-measured // replicas) if replicas else 0
@@ -237,7 +240,7 @@ def by_total(replicas: int, target: int, measured: int, *, tolerances: Tolerance
     return Proposal(-(-measured // target), summary, average)
 
 
-def _weigh(
+def _replica_count(
     current: int,
     ratio_of: Callable[[Mapping[str, int]], float],
     used: Mapping[str, int],
@@ -245,7 +248,7 @@ def _weigh(
     assumed: Mapping[str, int],
     tolerances: Tolerances,
 ) -> tuple[int, str]:
-    """The number of pods, given what is measured and what must be assumed of the silent ones; and why."""
+    """Return the replica count and its reason. `assumed` holds the scale-down values for pods without a sample."""
     ratio = ratio_of(used)
     # While scaling down, pods that are not ready are not counted.
     unready = groups.unready if ratio > 1.0 else frozenset[str]()
@@ -259,14 +262,14 @@ def _weigh(
     elif ratio > 1.0:
         values.update(dict.fromkeys(groups.missing, 0))
     values.update(dict.fromkeys(unready, 0))
-    careful = ratio_of(values)
-    silent = f"with {len(groups.missing)} pods without metrics and {len(unready)} not ready"
-    if tolerances.cover(careful) or (ratio < 1.0 < careful) or (careful < 1.0 < ratio):
-        return current, f"{silent} the ratio would be {careful:.2f}: no change"
-    wanted = math.ceil(round(careful * len(values), 9))
-    if (careful < 1.0 and wanted > current) or (careful > 1.0 and wanted < current):
-        return current, f"{silent} the direction is uncertain: no change"
-    return wanted, f"{silent}: {careful:.2f} × {len(values)} pods"
+    conservative = ratio_of(values)
+    excluded = f"with {len(groups.missing)} pods without metrics and {len(unready)} not ready"
+    if tolerances.cover(conservative) or (ratio < 1.0 < conservative) or (conservative < 1.0 < ratio):
+        return current, f"{excluded} the ratio would be {conservative:.2f}: no change"
+    desired = math.ceil(round(conservative * len(values), 9))
+    if (conservative < 1.0 and desired > current) or (conservative > 1.0 and desired < current):
+        return current, f"{excluded} the direction is uncertain: no change"
+    return desired, f"{excluded}: {conservative:.2f} × {len(values)} pods"
 
 
 def _require_pods(pods: Sequence[PodMetricsInfo]) -> Sequence[PodMetricsInfo]:
@@ -276,14 +279,14 @@ def _require_pods(pods: Sequence[PodMetricsInfo]) -> Sequence[PodMetricsInfo]:
 
 
 def _request(pod: PodMetricsInfo, resource: str, container: str) -> int:
-    """What a pod, or one container of it, requests."""
-    if not container and pod.whole is not None:
-        return pod.whole
+    """Return the request of a pod, or of one of its containers."""
+    if not container and pod.pod_request is not None:
+        return pod.pod_request
     if container and container not in pod.requests:
         raise UnusableMetricError(f"container {container} not found in Pod {pod.name}")
-    wanted = {container: pod.requests[container]} if container else pod.requests
+    requests = {container: pod.requests[container]} if container else pod.requests
     total = 0
-    for name, amount in wanted.items():
+    for name, amount in requests.items():
         if amount is None:
             raise UnusableMetricError(f"missing request for {resource} in container {name} of Pod {pod.name}")
         total += amount
@@ -291,5 +294,5 @@ def _request(pod: PodMetricsInfo, resource: str, container: str) -> int:
 
 
 def _format_quantity(value: int) -> str:
-    """Thousandths as a quantity."""
+    """Format thousandths as a Kubernetes quantity."""
     return str(value // 1000) if value % 1000 == 0 else f"{value}m"

@@ -1,7 +1,7 @@
 """The interface of the autoscaler's metric sources.
 
-`Sources` is what the controller asks; a source that has no answer raises `UnusableMetricError` with the message that
-users will read in the autoscaler's conditions. Values are thousandths of the metric's unit.
+A source that has no value raises `UnusableMetricError`, whose message appears in the autoscaler's conditions. Values are
+in thousandths of the metric's unit.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class Sources(Protocol):
     async def resource(
         self, namespace: str, selector: Selector, resource: str, container: str = ""
     ) -> Mapping[str, Sample]:
-        """What pods use of "cpu" or "memory", by pod; with `container`, that container of them alone."""
+        """Return "cpu" or "memory" usage by pod name. With `container`, count only that container."""
         ...
 
     async def pods(

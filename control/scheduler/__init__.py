@@ -2,12 +2,12 @@
 
     watch caches ─► queue ─► decide(nodes, pods) ─► Decision(node | refusals) ─► bindings and conditions, in one batch
 
-`nodes.py` keeps the cluster as NumPy arrays, one row per node. A filter (`filters/`) answers for all nodes at once
-which it refuses and why; a score (`scores/`) rates all that are left. `decide.py` puts them together and is pure;
-`service.py` is the loop around it. `explain.py` writes a refusal as people read it, `preempt.py` says which pods have
-to go for a pod that fits nowhere.
+`nodes.py` keeps the cluster in NumPy arrays, with one row per node. Each filter (`filters/`) checks all nodes at once and
+returns those that it rejects, with reasons. Each score (`scores/`) rates the feasible nodes. `decide.py` combines them
+without I/O, and `service.py` is the loop around it. `explain.py` formats the message for an unschedulable pod, and
+`preempt.py` chooses the pods to preempt.
 
-Acted on: resource requests, host ports, nodeName, nodeSelector, node affinity, taints and tolerations, topology spread
-constraints, pod affinity and anti-affinity, spreading of a controller's pods, priority and preemption. Not acted on:
-image locality.
+Supported: resource requests, host ports, nodeName, nodeSelector, node affinity, taints and tolerations, topology spread
+constraints, pod affinity and anti-affinity, spreading of a controller's pods, priority and preemption. Image locality is
+not considered.
 """

@@ -17,12 +17,12 @@ def explain(decision: Decision) -> str:
     """Say why a pod fits on no node."""
     if decision.nodes == 0:
         return NO_NODES
-    if own := [one.reason for one in decision.refused if one.of_pod]:
-        return f"0/{decision.nodes} nodes are available: {own[0]}."
+    if pod_reasons := [refusal.reason for refusal in decision.refused if refusal.of_pod]:
+        return f"0/{decision.nodes} nodes are available: {pod_reasons[0]}."
     by_reason: OrderedDict[str, tuple[int, str]] = OrderedDict()
-    for one in decision.refused:
-        count, detail = by_reason.get(one.reason, (0, ""))
-        by_reason[one.reason] = (count + one.count, detail or one.detail)
+    for refusal in decision.refused:
+        count, detail = by_reason.get(refusal.reason, (0, ""))
+        by_reason[refusal.reason] = (count + refusal.count, detail or refusal.detail)
     parts = [
         f"{count} {reason} ({detail})" if detail else f"{count} {reason}"
         for reason, (count, detail) in sorted(by_reason.items())

@@ -1,6 +1,6 @@
 """Scheduler extenders: external rules that are queried before each batch of pods and applied like filters and scores.
 
-Asking may take long, and waits beside the loop; deciding does not wait. What is not answered in time is left out.
+The query is asynchronous and finishes before the batch is scheduled, so decisions never block. Late answers are ignored.
 """
 
 from __future__ import annotations
@@ -21,38 +21,38 @@ NAME: Final = "Extender"
 
 @dataclass(frozen=True, slots=True)
 class Opinion:
-    """About one pod, by node: why it may not go there, and how good the node is for it, from 0 to 100."""
+    """An extender's result for one pod: rejection reasons, and scores from 0 to 100, both by node name."""
 
     refused: Mapping[str, str] = field(default_factory=dict)
     scores: Mapping[str, float] = field(default_factory=dict)
 
 
 class Extender(Protocol):
-    """A source of opinions."""
+    """An external source of filter results and scores."""
 
     async def opinions(self, pods: Sequence[PodInfo]) -> Mapping[str, Opinion]:
-        """By the pods' uids; never raises."""
+        """Return an opinion for each pod, by UID. This must not raise."""
         ...
 
 
 class Opinions:
-    """Those about the pods of the present batch."""
+    """Holds the extender's opinions on the current batch of pods."""
 
     def __init__(self, extender: Extender) -> None:
         self._extender = extender
-        self._known: Mapping[str, Opinion] = {}
+        self._by_uid: Mapping[str, Opinion] = {}
 
     async def ask(self, pods: Sequence[PodInfo]) -> None:
         """Fetch opinions about these pods."""
-        self._known = await self._extender.opinions(pods)
+        self._by_uid = await self._extender.opinions(pods)
 
     def extended(self, profile: Profile) -> Profile:
-        """A profile that heeds them."""
+        """Return the profile with a filter and a score that apply the opinions."""
         rule = Filter(NAME, self._refuse, requeue_on=~ClusterEvent(0))
         return replace(profile, filters=(*profile.filters, rule), scores=(*profile.scores, Score(NAME, self._rate)))
 
     def _refuse(self, pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
-        opinion = self._known.get(pod.uid)
+        opinion = self._by_uid.get(pod.uid)
         masks: dict[str, Mask] = {}
         for node, reason in (opinion.refused if opinion is not None else {}).items():
             if reason and node in nodes.rows:
@@ -60,7 +60,7 @@ class Opinions:
         return [Refusal(reason, mask, kind="refused by a policy") for reason, mask in masks.items()]
 
     def _rate(self, pod: PodInfo, nodes: NodeTable, _among: Mask) -> Scores | float:
-        opinion = self._known.get(pod.uid)
+        opinion = self._by_uid.get(pod.uid)
         if opinion is None or not opinion.scores:
             return 0.0
         rated = np.zeros(nodes.size, np.float64)

@@ -1,12 +1,12 @@
 """The cluster as arrays: one row per node, changed in place as nodes and pods change.
 
-Amounts are int64 in millicores, bytes and units. A row lives as long as its node or pods placed on it; a row without
-a node is not `alive` and is never chosen. Values of a label are numbered, so that "the nodes of this zone" is one
-comparison of an integer array; these columns are made when first asked for and dropped when nodes change.
+Amounts are int64 values in millicores, bytes or units. A row exists while its node exists or has pods. A row without a
+node is not `alive`, and is never chosen. Label values are encoded as integers, so that selecting a zone's nodes is a
+single array comparison. These columns are built on first use, and dropped when nodes change.
 
-A placed pod is bound, or assumed to be: `place` with the same uid replaces what was known, so the watch event that
-confirms an assumption changes nothing. Counts of pods per node that match a selector are made by
-going through all pods once, then kept current.
+A placed pod is either bound or assumed to be bound. `place` replaces the entry with the same UID, so the watch event that
+confirms an assumption changes nothing. The per-node pod counts for a selector are computed once from all pods, and then
+updated incrementally.
 """
 
 from __future__ import annotations
@@ -58,43 +58,39 @@ class NodeTable:
         self.ports: dict[int, dict[str, frozenset[tuple[str, str, int]]]] = {}
         self.pods: dict[str, tuple[int, PodInfo]] = {}
         self.with_anti_affinity: dict[str, tuple[int, PodInfo]] = {}  # placed pods with required anti-affinity
-        self.weighted_terms: dict[
-            WeightedPodTerm, dict[int, int]
-        ] = {}  # of placed pods: on which rows how many have the term
-        self.claim_users: dict[
-            str, dict[str, int]
-        ] = {}  # by claim: the uids of placed pods that use it, and their rows
+        self.weighted_terms: dict[WeightedPodTerm, dict[int, int]] = {}  # term -> row -> placed pods with the term
+        self.claim_users: dict[str, dict[str, int]] = {}  # claim key -> UID of a placed pod that uses it -> row
         self.volumes = VolumeLookup()
-        self.generation = 0  # raised when labels, taints or the set of nodes change: remembered answers are then stale
+        self.generation = 0  # incremented when labels, taints or the set of nodes change, to invalidate caches
         self._namespace_labels: dict[str, Mapping[str, str]] = {}
-        self._pods_on: list[int] = []
+        self._pod_counts: list[int] = []
         self._priorities: Counter[int] = Counter()  # of placed pods
-        self._free: list[int] = []
+        self._free_rows: list[int] = []
         self._codes: dict[str, tuple[Counts, list[str]]] = {}
         self._counters: OrderedDict[Group, Counts] = OrderedDict()
-        self._selectors: set[PodSelection] = set()  # those of the counters that are not an owner's
-        self._owned: dict[str, dict[int, int]] = {}  # by owner: on which rows how many of its pods are
+        self._selectors: set[PodSelection] = set()  # the keys of `_counters` that are not owner UIDs
+        self._owned: dict[str, dict[int, int]] = {}  # owner UID -> row -> number of pods
         self._taint_sets: tuple[Counts, list[tuple[Taint, ...]]] | None = None
 
     @property
     def size(self) -> int:
-        """Rows of the arrays."""
+        """The number of rows, including unused ones."""
         return len(self.alive)
 
     @property
     def count(self) -> int:
-        """Nodes that exist."""
+        """The number of existing nodes."""
         return int(np.count_nonzero(self.alive))
 
     @property
     def lowest_priority(self) -> int:
-        """Of all placed pods; 0 without any."""
+        """The lowest priority of any placed pod, or 0 if there is none."""
         return min(self._priorities, default=0)
 
     # --- nodes ---
 
     def set_node(self, node: Node) -> None:
-        """Add a node, or change what is known of it."""
+        """Add or update a node."""
         row = self._row(node.name)
         labels = {HOSTNAME: node.name, **node.metadata.labels}
         changed = (
@@ -137,15 +133,15 @@ class NodeTable:
         row = self.rows.get(name)
         if row is not None:
             return row
-        if self._free:
-            row = self._free.pop()
+        if self._free_rows:
+            row = self._free_rows.pop()
             self.names[row] = name
         else:
             row = len(self.names)
             self.names.append(name)
             self.labels.append({})
             self.taints.append(())
-            self._pods_on.append(0)
+            self._pod_counts.append(0)
             if row >= self.size:
                 self._grow()
         self.rows[name] = row
@@ -153,7 +149,7 @@ class NodeTable:
         return row
 
     def _grow(self) -> None:
-        more = max(FIRST_ROWS, self.size // 8)  # every decision pays for the rows that are empty
+        more = max(FIRST_ROWS, self.size // 8)  # grow slowly, because empty rows slow down every decision
         self.allocatable = np.pad(self.allocatable, ((0, 0), (0, more)))
         self.used = np.pad(self.used, ((0, 0), (0, more)))
         self.nonzero_requested = np.pad(self.nonzero_requested, ((0, 0), (0, more)))
@@ -165,10 +161,10 @@ class NodeTable:
         self._nodes_changed()
 
     def _release(self, row: int) -> None:
-        if not self.alive[row] and self._pods_on[row] == 0 and self.names[row] in self.rows:
+        if not self.alive[row] and self._pod_counts[row] == 0 and self.names[row] in self.rows:
             del self.rows[self.names[row]]
             self.unschedulable[row] = False
-            self._free.append(row)
+            self._free_rows.append(row)
 
     def _resource(self, name: str) -> int:
         index = self.resources.get(name)
@@ -181,7 +177,7 @@ class NodeTable:
     # --- namespaces ---
 
     def label_namespace(self, name: str, labels: Mapping[str, str]) -> None:
-        """Note the labels of a namespace, none when it is gone. Counts that depend on them are recomputed."""
+        """Record a namespace's labels, which are empty after its deletion. Invalidate the counts that depend on them."""
         before = self._namespace_labels.pop(name, {})
         if labels:
             self._namespace_labels[name] = labels
@@ -200,15 +196,15 @@ class NodeTable:
     # --- pods ---
 
     def place(self, pod: PodInfo, node: str) -> None:
-        """Count a pod on a node, in place of what was known of the same pod."""
-        known = self.pods.get(pod.uid)
-        if known is not None:
-            if self.names[known[0]] == node and known[1].revision == pod.revision:
+        """Add a pod to a node, replacing any earlier entry with the same UID."""
+        entry = self.pods.get(pod.uid)
+        if entry is not None:
+            if self.names[entry[0]] == node and entry[1].revision == pod.revision:
                 return
             self.remove(pod.uid)
         row = self._row(node)
         self.pods[pod.uid] = (row, pod)
-        self._pods_on[row] += 1
+        self._pod_counts[row] += 1
         self._priorities[pod.priority] += 1
         self._account(row, pod, 1)
         if pod.ports:
@@ -221,12 +217,12 @@ class NodeTable:
             _add(self.weighted_terms, term, row, 1)
 
     def remove(self, uid: str) -> bool:
-        """Forget a pod; returns whether it was placed."""
-        known = self.pods.pop(uid, None)
-        if known is None:
+        """Remove a pod, and return whether it was placed."""
+        entry = self.pods.pop(uid, None)
+        if entry is None:
             return False
-        row, pod = known
-        self._pods_on[row] -= 1
+        row, pod = entry
+        self._pod_counts[row] -= 1
         self._priorities[pod.priority] -= 1
         if not self._priorities[pod.priority]:
             del self._priorities[pod.priority]
@@ -253,7 +249,7 @@ class NodeTable:
         self.nonzero_requested[0, row] += sign * pod.nonzero_cpu
         self.nonzero_requested[1, row] += sign * pod.nonzero_memory
         if pod.deleting:
-            return  # on its way out: it occupies the node but does not count for spreading
+            return  # a terminating pod uses resources, but does not count for spreading
         _add(self._owned, pod.owner, row, sign)
         if pod.owner in self._counters:
             self._counters[pod.owner][row] += sign
@@ -264,28 +260,28 @@ class NodeTable:
     # --- columns ---
 
     def codes(self, key: str) -> tuple[Counts, list[str]]:
-        """The label's value of each node as a number (-1: it has none), and the values by number."""
-        found = self._codes.get(key)
-        if found is None:
+        """Return each node's code for a label (-1 without the label), and the values that the codes index."""
+        cached = self._codes.get(key)
+        if cached is None:
             values: dict[str, int] = {}
             column = np.full(self.size, -1, np.int32)
             for row, labels in enumerate(self.labels):
                 value = labels.get(key)
                 if value is not None:
                     column[row] = values.setdefault(value, len(values))
-            found = self._codes[key] = (column, list(values))
-        return found
+            cached = self._codes[key] = (column, list(values))
+        return cached
 
     def having(self, key: str, values: Iterable[str]) -> Mask:
         """Nodes whose label has one of the values."""
-        column, known = self.codes(key)
-        wanted = [code for code, value in enumerate(known) if value in frozenset(values)]
-        if len(wanted) == 1:
-            return np.equal(column, wanted[0])
-        return np.isin(column, wanted)
+        column, all_values = self.codes(key)
+        matching = [code for code, value in enumerate(all_values) if value in frozenset(values)]
+        if len(matching) == 1:
+            return np.equal(column, matching[0])
+        return np.isin(column, matching)
 
     def taint_sets(self) -> tuple[Counts, list[tuple[Taint, ...]]]:
-        """The number of each node's set of taints, and the sets: there are few different ones."""
+        """Return each node's index into the distinct taint sets, and those sets. There are usually few."""
         if self._taint_sets is None:
             sets: dict[tuple[tuple[str, str, str], ...], int] = {}
             members: list[tuple[Taint, ...]] = []
@@ -300,7 +296,7 @@ class NodeTable:
         return self._taint_sets
 
     def counted(self, group: Group) -> Counts:
-        """Pods of the group on each node, those that are being deleted not counted."""
+        """Return the number of a group's pods on each node, excluding terminating pods."""
         counter = self._counters.get(group)
         if counter is not None:
             self._counters.move_to_end(group)
@@ -320,21 +316,21 @@ class NodeTable:
         return counter
 
     def free(self, resource: str) -> Amounts:
-        """What is left of a resource on each node."""
+        """Return the unrequested amount of a resource on each node."""
         index = self._resource(resource)  # first: a new resource replaces the arrays
-        left: Amounts = self.allocatable[index] - self.used[index]
-        return left
+        remaining: Amounts = self.allocatable[index] - self.used[index]
+        return remaining
 
     def named(self, mask: Mask) -> Sequence[str]:
         """Names of the nodes in a mask."""
         return [self.names[row] for row in np.flatnonzero(mask)]
 
 
-def _add(numbers: dict[Any, dict[int, int]], key: object, row: int, step: int) -> None:
-    """Count on a row; counts of zero are dropped."""
-    rows = numbers.setdefault(key, {})
+def _add(counts: dict[Any, dict[int, int]], key: object, row: int, step: int) -> None:
+    """Add `step` to `counts[key][row]`, and remove entries that reach zero."""
+    rows = counts.setdefault(key, {})
     rows[row] = rows.get(row, 0) + step
     if not rows[row]:
         del rows[row]
         if not rows:
-            del numbers[key]
+            del counts[key]

@@ -1,6 +1,6 @@
-"""Whether one node matches a node selector, as pods and volumes have them.
+"""Matches a single node against the node selector of a pod or a volume.
 
-The scheduler asks about all nodes at once (`filters.node_affinity`); this is for code that looks at a single one.
+The scheduler itself matches all nodes at once, in `filters.node_affinity`.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ _OPERATORS: Final = {
 
 
 def selects(selector: NodeSelector, node: Node) -> bool:
-    """One of the terms must hold; all of a term's expressions must; a term without any selects nothing."""
-    return any(_holds(term, node) for term in selector.node_selector_terms)
+    """Return whether a node matches all expressions of at least one term. An empty term matches no node."""
+    return any(_matches_term(term, node) for term in selector.node_selector_terms)
 
 
-def _holds(term: NodeSelectorTerm, node: Node) -> bool:
+def _matches_term(term: NodeSelectorTerm, node: Node) -> bool:
     if not term.match_expressions and not term.match_fields:
         return False
     labels, fields = node.metadata.labels, {"metadata.name": node.name}
-    return all(_matches(one, labels) for one in term.match_expressions) and all(
-        _matches(one, fields) for one in term.match_fields
+    return all(_matches(expression, labels) for expression in term.match_expressions) and all(
+        _matches(expression, fields) for expression in term.match_fields
     )
 
 

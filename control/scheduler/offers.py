@@ -1,7 +1,7 @@
 """Offers free capacity to other schedulers, and reserves it in the built-in scheduler's node table.
 
-What another scheduler books counts at once, like a decision of our own, and is given back when its binding is refused.
-Nothing here waits, so between looking and booking nothing else can run.
+A reservation counts immediately, like the built-in scheduler's own decisions, and is released if its binding fails.
+`book` never awaits, so checking and reserving capacity is atomic.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from steersman import Cache, quantity
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """A pod of another scheduler: where it fits, and why nowhere else."""
+    """A pending pod of another scheduler, its feasible nodes, and why the other nodes were rejected."""
 
     pod: Pod
     nodes: Sequence[str]
@@ -30,36 +30,36 @@ class Waiting:
 
 
 class Offers:
-    """What others see of the table, and how they book in it."""
+    """The interface through which other schedulers read the node table and reserve capacity."""
 
     def __init__(self, nodes: NodeTable, pods: Cache[Pod]) -> None:
         self._nodes = nodes
         self._pods = pods
         self._profile = Profile()
         self._filter_cache = FilterCache()
-        self._came = asyncio.Event()
+        self._pod_arrived = asyncio.Event()
 
     def start(self) -> None:
-        """Notice new pods; call it when the cache is synced."""
+        """Subscribe to new pods. Call this when the cache is synced."""
         self._pods.subscribe(self._pod_changed)
 
     def _pod_changed(self, old: Pod | None, new: Pod | None) -> None:
         if new is not None and not new.spec.node_name and (old is None or old.spec != new.spec):
-            self._came.set()
-            self._came = asyncio.Event()
+            self._pod_arrived.set()
+            self._pod_arrived = asyncio.Event()
 
     async def waiting(self, scheduler: str, wait_s: float) -> list[Waiting]:
-        """The pods that wait for a scheduler; none when none came within the time-out."""
+        """Return a scheduler's pending pods, waiting up to `wait_s` if there are none."""
         try:
             async with asyncio.timeout(wait_s):
-                while not (found := self._present(scheduler)):
-                    await self._came.wait()
+                while not (pods := self._pending_pods(scheduler)):
+                    await self._pod_arrived.wait()
         except TimeoutError:
             return []
-        return [self._look_at(pod) for pod in found]
+        return [self._with_feasible_nodes(pod) for pod in pods]
 
-    def _present(self, scheduler: str) -> list[Pod]:
-        found = [
+    def _pending_pods(self, scheduler: str) -> list[Pod]:
+        pods = [
             pod
             for pod in self._pods.list()
             if pod.spec.scheduler_name == scheduler
@@ -69,31 +69,31 @@ class Offers:
             and not pod.spec.scheduling_gates
             and pod.uid not in self._nodes.pods
         ]
-        return sorted(found, key=lambda pod: (-pod.spec.priority, pod.metadata.creation_timestamp, pod.key))
+        return sorted(pods, key=lambda pod: (-pod.spec.priority, pod.metadata.creation_timestamp, pod.key))
 
-    def _look_at(self, pod: Pod) -> Waiting:
+    def _with_feasible_nodes(self, pod: Pod) -> Waiting:
         info = pod_info(pod)
-        left, found = passing(self._nodes, info, self._profile, self._filter_cache)
-        names = self._nodes.named(left)
-        explanation = explain(Decision(info, nodes=self._nodes.count, refused=explained(found)))
+        feasible, rejections = passing(self._nodes, info, self._profile, self._filter_cache)
+        names = self._nodes.named(feasible)
+        explanation = explain(Decision(info, nodes=self._nodes.count, refused=explained(rejections)))
         return Waiting(pod, names, "" if len(names) == self._nodes.count else explanation)
 
     def free(self) -> Iterable[tuple[str, dict[str, str], dict[str, str], bool]]:
-        """Each node with what is free there, its labels, and whether it is cordoned."""
+        """Yield each node's name, free resources and labels, and whether it is cordoned."""
         nodes = self._nodes
-        left = {resource: nodes.free(resource) for resource in nodes.resources}
+        free = {resource: nodes.free(resource) for resource in nodes.resources}
         for row in np.flatnonzero(nodes.alive):
-            amounts = {name: quantity.render(name, max(int(column[row]), 0)) for name, column in left.items()}
+            amounts = {name: quantity.render(name, max(int(column[row]), 0)) for name, column in free.items()}
             yield nodes.names[row], amounts, nodes.labels[row], bool(nodes.unschedulable[row])
 
-    def book(self, wanted: Sequence[tuple[str, str, str, str]], *, together: bool) -> list[str]:
-        """Keep room for pods (namespace, name, uid, node); returns for each why it was refused, or "".
+    def book(self, placements: Sequence[tuple[str, str, str, str]], *, together: bool) -> list[str]:
+        """Reserve capacity for each (namespace, name, UID, node). Return a rejection reason for each, or "".
 
-        `together`: all of them or none.
+        With `together`, either all reservations succeed or none does.
         """
         refused: list[str] = []
         booked: list[str] = []
-        for namespace, name, uid, node in wanted:
+        for namespace, name, uid, node in placements:
             pod = self._pods.get(namespace, name)
             if pod is None or pod.uid != uid:
                 refused.append(f"pod {namespace}/{name} no longer exists")
@@ -101,27 +101,27 @@ class Offers:
             if pod.spec.node_name or uid in self._nodes.pods:
                 refused.append(f"pod {namespace}/{name} is already assigned to a node")
                 continue
-            why = self._refusal(pod_info(pod), node)
-            refused.append(why)
-            if not why:
+            reason = self._refusal(pod_info(pod), node)
+            refused.append(reason)
+            if not reason:
                 self._nodes.place(pod_info(pod), node)
                 booked.append(uid)
         if together and any(refused):
             self.release(booked)
-            return [why or "other pods of the group cannot be scheduled" for why in refused]
+            return [reason or "other pods of the group cannot be scheduled" for reason in refused]
         return refused
 
     def _refusal(self, pod: PodInfo, node: str) -> str:
-        """Why a pod may not go to a node; empty: it may."""
+        """Return why a pod does not fit on a node, or "" if it fits."""
         row = self._nodes.rows.get(node)
         if row is None or not self._nodes.alive[row]:
             return f"node {node} does not exist"
-        left, found = passing(self._nodes, pod, self._profile, self._filter_cache, whole=True)
-        if left[row]:
+        feasible, rejections = passing(self._nodes, pod, self._profile, self._filter_cache, whole=True)
+        if feasible[row]:
             return ""
-        return "; ".join(refusal.reason for _, refusal, _ in found if refusal.nodes[row])
+        return "; ".join(refusal.reason for _, refusal, _ in rejections if refusal.nodes[row])
 
     def release(self, uids: Iterable[str]) -> None:
-        """Give back what was booked and not bound."""
+        """Release the reservations of pods that were not bound."""
         for uid in uids:
             self._nodes.remove(uid)

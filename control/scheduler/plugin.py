@@ -1,8 +1,7 @@
 """The interfaces of scheduler plug-ins: filters and scores.
 
-A filter answers for all nodes at once: `Refusal`s, each a reason with the nodes that it holds for. No refusal means
-that every node will do. A score rates all nodes from 0 to MAX_NODE_SCORE; only the ratings of nodes that passed are
-read.
+A filter checks all nodes at once. It returns a `Refusal` for each reason, with a mask of the rejected nodes, or nothing
+if every node passes. A score rates all nodes from 0 to MAX_NODE_SCORE, but only the scores of feasible nodes are used.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ MAX_NODE_SCORE = 100.0
 
 
 class ClusterEvent(Flag):
-    """What happened to the cluster: pods whose refusal it may lift are looked at again."""
+    """A change in the cluster that may make unschedulable pods schedulable."""
 
     NODE_ADDED = auto()
     NODE_LABELS = auto()
@@ -29,7 +28,7 @@ class ClusterEvent(Flag):
     NAMESPACE_LABELS = auto()
     POD_PLACED = auto()
     POD_REMOVED = auto()
-    VOLUMES = auto()  # a claim, a volume, a storage class, or what a driver says of its room
+    VOLUMES = auto()  # a claim, a volume, a StorageClass or a CSI object changed
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,11 +36,11 @@ class Refusal:
     """The nodes that a filter rejects for one reason.
 
     Attributes:
-    reason: Kubernetes' words, as "Insufficient cpu".
-    nodes: those that are refused for it.
-    detail: the numbers behind it for the nodes that it was decisive for; called only when no node is left.
-    kind: the reason without its values, for metrics; `reason` when empty.
-    of_pod: the reason lies in the pod, so it is reported without a number of nodes.
+        reason: Kubernetes' message, such as "Insufficient cpu".
+        nodes: the rejected nodes.
+        detail: formats details for the nodes that this filter was the first to reject. Called only for explanations.
+        kind: the reason without variable parts, as a metric label. It defaults to `reason`.
+        of_pod: the problem is the pod's own, so it is reported without a node count.
     """
 
     reason: str
@@ -56,9 +55,9 @@ class Filter:
     """A plug-in that rejects the nodes on which a pod cannot run.
 
     Attributes:
-    refuse: the rule, about all nodes, whatever earlier filters said of them.
-    static: the answer depends on labels, taints and names of nodes alone, so pods of one signature share it.
-    requeue_on: events that may lift its refusal.
+        refuse: checks all nodes, regardless of the results of earlier filters.
+        requeue_on: the events after which a rejected pod may pass.
+        static: the result depends only on nodes' labels, taints and names, so it is cached by pod signature.
     """
 
     name: str
@@ -72,8 +71,8 @@ class Score:
     """A plug-in that rates the feasible nodes for a pod.
 
     Attributes:
-    rate: the rule, given the nodes that passed every filter.
-    weight: how much it counts among the scores.
+        rate: computes the scores. Its last argument is the mask of feasible nodes.
+        weight: the multiplier for this score in the total.
     """
 
     name: str
@@ -82,7 +81,7 @@ class Score:
 
 
 def normalize_reversed(raw: Scores, among: Mask) -> Scores | float:
-    """Turn "how much is against it" into a score: the least gets the most (Kubernetes' reversed normalisation)."""
+    """Convert penalties to scores, so that the lowest penalty scores highest, as in Kubernetes."""
     highest = float(np.max(raw, where=among, initial=0.0))
     if highest <= 0:
         return MAX_NODE_SCORE

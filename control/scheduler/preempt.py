@@ -1,13 +1,15 @@
 """Preemption: chooses the lower-priority pods to delete so that an unschedulable pod fits.
 
-On every node that it may use at all, the pods of lower priority are taken off the table. Where it fits then, they are
-put back one after the other, the most important first, as long as it still fits; the others are its victims. All nodes
-take this step together, so a step costs one run of the filters, however many nodes there are. Pods that are on their
-way out already count as gone: a pod that has already preempted others waits for them, even across a change of leader,
-and preempts no more.
+All lower-priority pods are removed from each candidate node in the node table. If the pod then fits, they are added back
+one at a time, the most important first. Those that no longer fit beside the pod are the victims. Each step covers all
+nodes together, so it runs the filters only once.
 
-Of the nodes that are left, the one is taken where the fewest disruption budgets are broken, then where the victims
-matter least. Source of these rules: Kubernetes' DefaultPreemption.
+Terminating pods count as already gone. A pod that has preempted others therefore waits for them instead of preempting
+more, even after a leader change.
+
+The chosen node has the fewest disruption budget violations, and then the least important victims.
+
+Source of the rules: Kubernetes' DefaultPreemption.
 """
 
 from __future__ import annotations
@@ -23,8 +25,8 @@ from control.scheduler.pod import PodInfo
 from steersman.selectors import Selector, from_label_selector
 from steersman.types.policy import PodDisruptionBudget
 
-NODES_MAX = 100  # looked at together; more only when none of these will do
-LOWEST = -(2**31)  # of all priorities
+NODES_MAX = 100  # nodes per batch; the next batch is tried only if this one has no solution
+LOWEST = -(2**31)  # the lowest possible priority
 
 BudgetViolations = Callable[[Iterable[PodInfo]], frozenset[str]]
 
@@ -40,28 +42,30 @@ class Preemption:
 def preempt(
     nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache, violations_of: BudgetViolations
 ) -> Preemption | None:
-    """Find a place for a pod that was refused everywhere; the table is left unchanged.
+    """Choose a node and victims for an unschedulable pod. The node table is unchanged afterwards.
 
-    `violations_of` says of pods which of them break a disruption budget when they go, by uid.
+    `violations_of` returns the UIDs of the given pods whose eviction would violate a disruption budget.
     """
     if not pod.preempts or nodes.lowest_priority >= pod.priority:
         return None
-    below = _lower_priority(nodes, pod, _usable(nodes, pod, profile, filter_cache))
-    rows = sorted(below)
+    candidates = _lower_priority(nodes, pod, _usable(nodes, pod, profile, filter_cache))
+    rows = sorted(candidates)
     for first in range(0, len(rows), NODES_MAX):
-        some = {row: below[row] for row in rows[first : first + NODES_MAX]}
-        violating = {row: violations_of(one for one in others if not one.deleting) for row, others in some.items()}
-        victims = _victims(nodes, pod, profile, some, violating)
+        batch = {row: candidates[row] for row in rows[first : first + NODES_MAX]}
+        violating = {
+            row: violations_of(other for other in others if not other.deleting) for row, others in batch.items()
+        }
+        victims = _victims(nodes, pod, profile, batch, violating)
         for row in sorted(victims, key=lambda row: _cost(victims[row], violating[row])):
-            # Rules about zones look at other nodes, too: now with all their pods in place.
-            alone = _victims(nodes, pod, profile, {row: below[row]}, violating)
-            if row in alone:
-                return Preemption(nodes.names[row], tuple(alone[row]))
+            # Topology rules also depend on other nodes, so check again with those nodes' pods in place.
+            confirmed = _victims(nodes, pod, profile, {row: candidates[row]}, violating)
+            if row in confirmed:
+                return Preemption(nodes.names[row], tuple(confirmed[row]))
     return None
 
 
 def _usable(nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache) -> Mask:
-    """Nodes that would take the pod regardless of the pods on them."""
+    """Return the nodes that pass the static filters, which preemption cannot affect."""
     usable = nodes.alive.copy()
     for rule in profile.filters:
         if rule.static:
@@ -71,19 +75,23 @@ def _usable(nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: Filt
 
 
 def _lower_priority(nodes: NodeTable, pod: PodInfo, usable: Mask) -> dict[int, list[PodInfo]]:
-    """The pods of lower priority on each node that has enough without them: to try out the others, too, would take long."""
-    below: dict[int, list[PodInfo]] = {}
-    room = {resource: nodes.free(resource) for resource, amount in pod.requests.items() if amount}
+    """Return the lower-priority pods by row. For speed, skip nodes that lack resources even without those pods."""
+    candidates: dict[int, list[PodInfo]] = {}
+    available = {resource: nodes.free(resource) for resource, amount in pod.requests.items() if amount}
     for row, other in nodes.pods.values():
         if other.priority < pod.priority and usable[row]:
-            below.setdefault(row, []).append(other)
-            for resource, free in room.items():
+            candidates.setdefault(row, []).append(other)
+            for resource, free in available.items():
                 free[row] += other.requests.get(resource, 0)
-    return {row: pods for row, pods in below.items() if all(room[of][row] >= pod.requests[of] for of in room)}
+    return {
+        row: pods
+        for row, pods in candidates.items()
+        if all(available[name][row] >= pod.requests[name] for name in available)
+    }
 
 
 def _fits(nodes: NodeTable, pod: PodInfo, profile: Profile) -> Mask:
-    """Nodes that have room for the pod as the table is now."""
+    """Return the nodes that pass the non-static filters."""
     fits = nodes.alive.copy()
     for rule in profile.filters:
         if not rule.static:
@@ -96,29 +104,29 @@ def _victims(
     nodes: NodeTable,
     pod: PodInfo,
     profile: Profile,
-    below: Mapping[int, Sequence[PodInfo]],
+    candidates: Mapping[int, Sequence[PodInfo]],
     violating_budgets: Mapping[int, frozenset[str]],
 ) -> dict[int, list[PodInfo]]:
-    """The pods that have to leave each row for the pod; rows where it has no room even then are absent."""
-    with _without(nodes, below):
+    """Return the victims by row. Omit rows where the pod does not fit even without any candidate."""
+    with _without(nodes, candidates):
         fits = _fits(nodes, pod, profile)
-        victims: dict[int, list[PodInfo]] = {row: [] for row in below if fits[row]}
-        for turn in zip_longest(*(_reprieve_order(below[row], violating_budgets[row]) for row in victims)):
-            tried = [(row, one) for row, one in zip(victims, turn, strict=True) if one is not None]
-            for row, one in tried:
-                nodes.place(one, nodes.names[row])
+        victims: dict[int, list[PodInfo]] = {row: [] for row in candidates if fits[row]}
+        for step in zip_longest(*(_reprieve_order(candidates[row], violating_budgets[row]) for row in victims)):
+            tried = [(row, other) for row, other in zip(victims, step, strict=True) if other is not None]
+            for row, other in tried:
+                nodes.place(other, nodes.names[row])
             fits = _fits(nodes, pod, profile)
-            for row, one in tried:
+            for row, other in tried:
                 if not fits[row]:
-                    nodes.remove(one.uid)
-                    victims[row].append(one)
+                    nodes.remove(other.uid)
+                    victims[row].append(other)
     return victims
 
 
 def _reprieve_order(pods: Iterable[PodInfo], violating_budgets: frozenset[str]) -> list[PodInfo]:
-    """In which order pods are to keep their places."""
-    staying = [one for one in pods if not one.deleting]
-    return sorted(staying, key=lambda one: (one.uid not in violating_budgets, *_importance(one)))
+    """Order pods for being spared: first those that a disruption budget protects, then by importance."""
+    active = [pod for pod in pods if not pod.deleting]
+    return sorted(active, key=lambda pod: (pod.uid not in violating_budgets, *_importance(pod)))
 
 
 def _importance(pod: PodInfo) -> tuple[int, str, str]:
@@ -127,58 +135,60 @@ def _importance(pod: PodInfo) -> tuple[int, str, str]:
 
 
 def _cost(victims: Sequence[PodInfo], violating_budgets: frozenset[str]) -> tuple[int, int, int, int]:
-    """The cost of evicting these pods; the least is best."""
-    priorities = [one.priority for one in victims]
-    broken = sum(one.uid in violating_budgets for one in victims)
-    return broken, max(priorities, default=LOWEST), sum(one - LOWEST for one in priorities), len(victims)
+    """Return a sort key for a set of victims. Lower is better."""
+    priorities = [pod.priority for pod in victims]
+    violations = sum(pod.uid in violating_budgets for pod in victims)
+    return violations, max(priorities, default=LOWEST), sum(priority - LOWEST for priority in priorities), len(victims)
 
 
 @contextmanager
 def _without(nodes: NodeTable, pods: Mapping[int, Sequence[PodInfo]]) -> Iterator[None]:
-    """Take pods off their rows for a while."""
+    """Temporarily remove pods from the node table."""
     for others in pods.values():
-        for one in others:
-            nodes.remove(one.uid)
+        for other in others:
+            nodes.remove(other.uid)
     try:
         yield
     finally:
         for row, others in pods.items():
-            for one in others:
-                nodes.place(one, nodes.names[row])
+            for other in others:
+                nodes.place(other, nodes.names[row])
 
 
 @contextmanager
-def with_nominated(nodes: NodeTable, places: Mapping[str, tuple[PodInfo, str]], pod: PodInfo) -> Iterator[None]:
+def with_nominated(nodes: NodeTable, nominations: Mapping[str, tuple[PodInfo, str]], pod: PodInfo) -> Iterator[None]:
     """Count the nominated pods (by uid) as placed while a pod of equal or lower priority is considered."""
-    held = [
-        (one, node)
-        for one, node in places.values()
-        if one.uid != pod.uid and one.priority >= pod.priority and node in nodes.rows
+    reserved = [
+        (other, node)
+        for other, node in nominations.values()
+        if other.uid != pod.uid and other.priority >= pod.priority and node in nodes.rows
     ]
-    for one, node in held:
-        nodes.place(one, node)
+    for other, node in reserved:
+        nodes.place(other, node)
     try:
         yield
     finally:
-        for one, _ in held:
-            nodes.remove(one.uid)
+        for other, _ in reserved:
+            nodes.remove(other.uid)
 
 
 def violating_budgets(
     pods: Iterable[PodInfo], budgets: Callable[[str], Iterable[PodDisruptionBudget]]
 ) -> frozenset[str]:
     """The pods whose eviction breaks a disruption budget if all are evicted, checking the most important first."""
-    known: dict[str, list[tuple[PodDisruptionBudget, Selector]]] = {}  # by namespace
-    left: dict[str, int] = {}
-    found = set()
+    selectors: dict[str, list[tuple[PodDisruptionBudget, Selector]]] = {}  # by namespace
+    allowed: dict[str, int] = {}
+    violating = set()
     for pod in sorted(pods, key=_importance):
-        if pod.namespace not in known:
-            there = budgets(pod.namespace)
-            known[pod.namespace] = [(budget, from_label_selector(budget.spec.selector)) for budget in there]
-        for budget, chosen in known[pod.namespace]:
-            if pod.name in budget.status.disrupted_pods or not chosen.matches(pod.labels):
+        if pod.namespace not in selectors:
+            namespace_budgets = budgets(pod.namespace)
+            selectors[pod.namespace] = [
+                (budget, from_label_selector(budget.spec.selector)) for budget in namespace_budgets
+            ]
+        for budget, selector in selectors[pod.namespace]:
+            if pod.name in budget.status.disrupted_pods or not selector.matches(pod.labels):
                 continue
-            left[budget.uid] = left.get(budget.uid, budget.status.disruptions_allowed) - 1
-            if left[budget.uid] < 0:
-                found.add(pod.uid)
-    return frozenset(found)
+            allowed[budget.uid] = allowed.get(budget.uid, budget.status.disruptions_allowed) - 1
+            if allowed[budget.uid] < 0:
+                violating.add(pod.uid)
+    return frozenset(violating)

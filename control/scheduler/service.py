@@ -1,10 +1,12 @@
 """The scheduler's loop: watch, take a batch of pods, decide, bind them all in one call.
 
-What is decided counts at once in the node table (assumed) and is confirmed by the watch. A binding that is refused
-takes the pod off its node again and retries it after a back-off, unless the watch shows it bound or gone. A pod that
-fits nowhere gets the condition PodScheduled=False with the explanation, an event FailedScheduling, and sleeps in the
-queue. A pod whose claims get their volumes only now keeps its place until they have them, and is bound then. When pods
-of lower priority can make room for it they are deleted, and what they leave is kept for it (`_nominated`).
+A decision is added to the node table at once (the pod is "assumed"), and the watch later confirms it. If the binding
+fails, the pod is removed from the table and retried after a back-off, unless it has been bound or deleted meanwhile.
+
+A pod with unbound claims keeps its reservation while its volumes are provisioned, and is bound afterwards.
+
+An unschedulable pod gets the condition PodScheduled=False and a FailedScheduling event, and waits in the queue. If
+preemption can make it fit, the victims are deleted, and their capacity is reserved for the pod (`_nominated`).
 """
 
 from __future__ import annotations
@@ -76,7 +78,7 @@ PENDING = Gauge("steersman_scheduler_pending_pods", "Pods waiting to be schedule
 
 @dataclass(frozen=True, slots=True)
 class VolumeCaches:
-    """Where the scheduler sees volumes."""
+    """The caches of the storage objects that the scheduler reads."""
 
     claims: Cache[PersistentVolumeClaim]
     volumes: Cache[PersistentVolume]
@@ -131,10 +133,10 @@ class Scheduler:
         self._profiles: Mapping[str, Profile] = {profile.name: profile for profile in profiles}
         self.queue = SchedulingQueue(clock, [rule for profile in profiles for rule in profile.filters])
         self._filter_caches = {profile.name: FilterCache() for profile in profiles}
-        # by uid: the node that a pod waits for while its victims leave
+        # By UID: pods that wait for their victims to terminate, each with its nominated node.
         self._nominated: dict[str, tuple[PodInfo, str]] = {}
-        # by uid: pods that wait for volumes; some of them have a place already
-        self._claimants: dict[str, PodInfo] = {}
+        # By UID: pods that wait for volumes. Some already have a reservation in the node table.
+        self._awaiting_volumes: dict[str, PodInfo] = {}
         self._wake = asyncio.Event()
         self.offers = Offers(self.nodes, pods)  # for other schedulers
 
@@ -188,7 +190,7 @@ class Scheduler:
             self._forget(new.uid)
             self._bound_pod_changed(old, new)
         elif new.deleting or new.spec.scheduling_gates or new.spec.scheduler_name not in self._profiles:
-            if new.uid in self._claimants:
+            if new.uid in self._awaiting_volumes:
                 self.nodes.remove(new.uid)
             self._forget(new.uid)
         elif new.uid in self.nodes.pods:
@@ -200,11 +202,11 @@ class Scheduler:
             self._wake.set()
 
     def _bound_pod_changed(self, old: Pod | None, new: Pod) -> None:
-        """Count a pod on its node, unless it counts there as it is."""
+        """Update a bound pod in the node table, unless its entry is still accurate."""
         node, known = new.spec.node_name, self.nodes.pods.get(new.uid)
         if known is not None and old is not None:
             row, counted = known
-            if old.spec.node_name and not _placing_differs(old, new) and counted.requests == pod_requests(new):
+            if old.spec.node_name and not _affects_scheduling(old, new) and counted.requests == pod_requests(new):
                 return  # requests change with the status while a pod is resized
             assumed_there = not old.spec.node_name and self.nodes.names[row] == node
             if assumed_there and counted.revision == old.metadata.revision and _is_only_bound(old, new):
@@ -215,15 +217,15 @@ class Scheduler:
 
     def _claim_changed(self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
         if new is not None and (old is None or new.spec.volume_name != old.spec.volume_name):
-            for uid, pod in self._claimants.items():
-                if pod.namespace == new.namespace and any(one.name == new.name for one in pod.claims):
+            for uid, pod in self._awaiting_volumes.items():
+                if pod.namespace == new.namespace and any(claim.name == new.name for claim in pod.claims):
                     self.queue.wake(uid)
                     self._wake.set()
         self._requeue(ClusterEvent.VOLUMES)
 
     def _forget(self, uid: str) -> None:
-        """The pod needs no place any more: it has one, or wants none."""
-        self._claimants.pop(uid, None)
+        """Stop trying to schedule a pod, and drop its nomination."""
+        self._awaiting_volumes.pop(uid, None)
         self.queue.remove(uid)
         if self._nominated.pop(uid, None) is not None:
             self._requeue(ClusterEvent.POD_REMOVED)
@@ -248,146 +250,152 @@ class Scheduler:
                 self.queue.requeue_stale()
 
     async def round(self) -> bool:
-        """Decide about a batch of pods and carry it out; returns whether there were any."""
-        taken = self.queue.pop(BATCH_MAX)
+        """Schedule and bind one batch of pods. Return whether any pod was due."""
+        batch = self.queue.pop(BATCH_MAX)
         for name, length in self.queue.lengths().items():
             PENDING.labels(name).set(length)
-        if not taken:
+        if not batch:
             return False
         if self._opinions is not None:
-            await self._opinions.ask([one.pod for one in taken])
+            await self._opinions.ask([queued.pod for queued in batch])
         decided: list[tuple[QueuedPod, Decision]] = []
-        turn = TimeSlice(self._clock)
+        time_slice = TimeSlice(self._clock)
         preemptions: list[tuple[PodInfo, Preemption]] = []
-        for one in taken:
-            await turn.over()
-            if one.pod.uid not in self.queue:
+        for queued in batch:
+            await time_slice.over()
+            if queued.pod.uid not in self.queue:
                 continue  # gone meanwhile
-            began = self._clock.monotonic()
+            started = self._clock.monotonic()
             try:
-                attempt = Attempt(NAME, one.pod.uid, one.pod.revision)
-                decision, preemption = WATCHDOG.call(attempt, self._schedule, one.pod)
+                attempt = Attempt(NAME, queued.pod.uid, queued.pod.revision)
+                decision, preemption = WATCHDOG.call(attempt, self._schedule, queued.pod)
             except SetAsideError as error:
-                self._recorder.record(_reference(one.pod), "Warning", SET_ASIDE, str(error), cause=one.pod.revision)
-                self.nodes.remove(one.pod.uid)
-                self._forget(one.pod.uid)
+                self._recorder.record(
+                    _reference(queued.pod), "Warning", SET_ASIDE, str(error), cause=queued.pod.revision
+                )
+                self.nodes.remove(queued.pod.uid)
+                self._forget(queued.pod.uid)
                 continue
             except Exception as error:
-                log.exception("cannot schedule pod %s", one.pod.key)
+                log.exception("cannot schedule pod %s", queued.pod.key)
                 message = f"internal scheduler error, will retry: {error!r}"
                 self._recorder.record(
-                    _reference(one.pod), "Warning", "FailedScheduling", message, cause=one.pod.revision
+                    _reference(queued.pod), "Warning", "FailedScheduling", message, cause=queued.pod.revision
                 )
-                self.nodes.remove(one.pod.uid)
-                self.queue.failed(one)
+                self.nodes.remove(queued.pod.uid)
+                self.queue.failed(queued)
                 continue
-            DECISION.observe(self._clock.monotonic() - began)
-            decided.append((one, decision))
-            if one.pod.claims:
-                self._note_claimant(one.pod, decision)
+            DECISION.observe(self._clock.monotonic() - started)
+            decided.append((queued, decision))
+            if queued.pod.claims:
+                self._note_volume_wait(queued.pod, decision)
             if preemption is not None and preemption.victims:
-                preemptions.append((one.pod, preemption))
+                preemptions.append((queued.pod, preemption))
             if not decision.node:
-                self.queue.refused(one, decision.plugins)
-                await asyncio.sleep(0)  # to look for victims takes milliseconds: the member has more to do
+                self.queue.refused(queued, decision.plugins)
+                await asyncio.sleep(0)  # searching for victims takes milliseconds, so let other tasks run
         try:
             await self._write_decisions(decided)
             for pod, preemption in preemptions:
-                if pod.uid in self._nominated:  # else it is gone meanwhile, and nobody has to leave for it
+                if pod.uid in self._nominated:  # skip the eviction if the pod was deleted meanwhile
                     await self._evict_victims(pod, preemption)
         except Exception:
             log.exception("cannot write %d scheduling decisions: retrying", len(decided))
-            for one, _ in decided:
-                self.queue.failed(one)
+            for queued, _ in decided:
+                self.queue.failed(queued)
         return True
 
     def _schedule(self, pod: PodInfo) -> tuple[Decision, Preemption | None]:
-        """Find a node for a pod, or one that others can leave for it; both count in the table from now on."""
+        """Find a node for a pod, by preemption if necessary, and reserve it."""
         profile = self._profiles[pod.scheduler]
         filter_cache = self._filter_caches[profile.name]
         self._nominated.pop(pod.uid, None)
-        if self._claimants.pop(pod.uid, None) is not None:
-            self.nodes.remove(pod.uid)  # the place that it kept while its volumes were made
+        if self._awaiting_volumes.pop(pod.uid, None) is not None:
+            self.nodes.remove(pod.uid)  # release the reservation that it held during provisioning
         with with_nominated(self.nodes, self._nominated, pod):
             (decision,) = schedule(self.nodes, (pod,), profile, filter_cache)
             if decision.node:
                 return decision, None
-            found = preempt(self.nodes, pod, profile, filter_cache, self._violating_budgets)
-        if found is not None:
-            self._nominated[pod.uid] = (pod, found.node)
-            for victim in found.victims:  # until the watch reports it
-                self.nodes.place(replace(victim, deleting=True, revision=0), found.node)
-        return decision, found
+            preemption = preempt(self.nodes, pod, profile, filter_cache, self._violating_budgets)
+        if preemption is not None:
+            self._nominated[pod.uid] = (pod, preemption.node)
+            for victim in preemption.victims:  # mark them as terminating before the watch reports it
+                self.nodes.place(replace(victim, deleting=True, revision=0), preemption.node)
+        return decision, preemption
 
     def _violating_budgets(self, pods: Iterable[PodInfo]) -> frozenset[str]:
         return violating_budgets(pods, self._budget_cache.list)
 
     async def _write_decisions(self, decided: Sequence[tuple[QueuedPod, Decision]]) -> None:
         writes: list[tuple[QueuedPod, Decision, Any]] = []
-        waiting = [(one, decision) for one, decision in decided if decision.node and one.pod.uid in self._claimants]
+        waiting = [
+            (queued, decision)
+            for queued, decision in decided
+            if decision.node and queued.pod.uid in self._awaiting_volumes
+        ]
         if waiting:
-            uids = {one.pod.uid for one, _ in waiting}
-            decided = [(one, decision) for one, decision in decided if one.pod.uid not in uids]
+            uids = {queued.pod.uid for queued, _ in waiting}
+            decided = [(queued, decision) for queued, decision in decided if queued.pod.uid not in uids]
             await self._select_node_for_claims(waiting)
-        for one, decision in decided:
-            ATTEMPTS.labels(one.pod.scheduler, "scheduled" if decision.node else "unschedulable").inc()
+        for queued, decision in decided:
+            ATTEMPTS.labels(queued.pod.scheduler, "scheduled" if decision.node else "unschedulable").inc()
             if decision.node:
-                writes.append((one, decision, self._binding(one.pod, decision.node)))
+                writes.append((queued, decision, self._binding(queued.pod, decision.node)))
             else:
-                request = self._refusal(one.pod, decision)
+                request = self._report_unschedulable(queued.pod, decision)
                 if request is not None:
-                    writes.append((one, decision, request))
+                    writes.append((queued, decision, request))
         if not writes:
             return
         try:
             results = await self._client.batch([request for _, _, request in writes])
         except ApiError as error:
             log.info("a batch of %d bindings failed: %s", len(writes), error)
-            for one, decision, _ in writes:
-                self._unbound(one, decision, error)
+            for queued, decision, _ in writes:
+                self._on_write_failed(queued, decision, error)
             return
         now = self._clock.monotonic()
-        for (one, decision, _), result in zip(writes, results, strict=True):
+        for (queued, decision, _), result in zip(writes, results, strict=True):
             if result.error is not None:
-                self._unbound(one, decision, result.error)
+                self._on_write_failed(queued, decision, result.error)
             elif decision.node:
-                self.queue.remove(one.pod.uid)
-                LATENCY.observe(now - one.since)
-                message = f"Successfully assigned {one.pod.key} to {decision.node}"
-                self._recorder.record(_reference(one.pod), "Normal", "Scheduled", message, cause=one.pod.revision)
+                self.queue.remove(queued.pod.uid)
+                LATENCY.observe(now - queued.since)
+                message = f"Successfully assigned {queued.pod.key} to {decision.node}"
+                self._recorder.record(_reference(queued.pod), "Normal", "Scheduled", message, cause=queued.pod.revision)
 
-    def _note_claimant(self, pod: PodInfo, decision: Decision) -> None:
-        """Remember a pod that waits for its claims: they are not ready, or get their volumes on the node that was chosen."""
+    def _note_volume_wait(self, pod: PodInfo, decision: Decision) -> None:
+        """Record a pod whose claims are not ready, or still need volumes on the chosen node."""
         waits = any(self.nodes.volumes.unbound(pod)) if decision.node else volume_binding.NAME in decision.plugins
         if waits:
-            self._claimants[pod.uid] = pod
+            self._awaiting_volumes[pod.uid] = pod
 
     async def _select_node_for_claims(self, waiting: Sequence[tuple[QueuedPod, Decision]]) -> None:
         """Annotate the claims of placed pods with the chosen node, so that they get their volumes there."""
         requests: list[tuple[QueuedPod, Any]] = []
-        for one, decision in waiting:
-            self.queue.refused(one, frozenset((volume_binding.NAME,)))
+        for queued, decision in waiting:
+            self.queue.refused(queued, frozenset((volume_binding.NAME,)))
             annotation = {"metadata": {"annotations": {SELECTED_NODE: decision.node}}}
-            for claim in self.nodes.volumes.unbound(one.pod):
+            for claim in self.nodes.volumes.unbound(queued.pod):
                 if claim.metadata.annotations.get(SELECTED_NODE) != decision.node:
                     request = self._client.patch_request(
-                        PersistentVolumeClaim, claim.name, annotation, claim.namespace, cause=one.pod.revision
+                        PersistentVolumeClaim, claim.name, annotation, claim.namespace, cause=queued.pod.revision
                     )
-                    requests.append((one, request))
+                    requests.append((queued, request))
         if not requests:
             return
         try:
             errors = [result.error for result in await self._client.batch([request for _, request in requests])]
         except ApiError as error:
             errors = [error] * len(requests)
-        for (one, _), refused in zip(requests, errors, strict=True):
-            if refused is not None and self._claimants.pop(one.pod.uid, None) is not None:
-                log.info("cannot set the selected node on the claims of %s: %s", one.pod.key, refused)
-                self.nodes.remove(one.pod.uid)
-                self.queue.failed(one)
+        for (queued, _), failure in zip(requests, errors, strict=True):
+            if failure is not None and self._awaiting_volumes.pop(queued.pod.uid, None) is not None:
+                log.info("cannot set the selected node on the claims of %s: %s", queued.pod.key, failure)
+                self.nodes.remove(queued.pod.uid)
+                self.queue.failed(queued)
 
     async def _evict_victims(self, pod: PodInfo, preemption: Preemption) -> None:
-        """Delete the victims, each of which first says in its status why it goes."""
+        """Give each victim the DisruptionTarget condition, and then delete it."""
         condition = Condition(
             type="DisruptionTarget",
             status="True",
@@ -395,12 +403,12 @@ class Scheduler:
             message=f"{pod.scheduler}: preempting to accommodate a higher priority pod",
             last_transition_time=rfc3339(self._clock.now()),
         )
-        said = {"status": {"conditions": [condition.to_dict()]}}
+        status_patch = {"status": {"conditions": [condition.to_dict()]}}
         patches = [
             self._client.patch_request(
                 "v1/Pod",
                 victim.name,
-                {"metadata": {"uid": victim.uid}, **said},
+                {"metadata": {"uid": victim.uid}, **status_patch},
                 victim.namespace,
                 format="strategic",
                 subresource="status",
@@ -417,17 +425,17 @@ class Scheduler:
             errors = [result.error for result in await self._client.batch(deletions)]
         except ApiError as error:
             errors = [error] * len(deletions)
-        for victim, refused in zip(preemption.victims, errors, strict=True):
-            if refused is None:
+        for victim, failure in zip(preemption.victims, errors, strict=True):
+            if failure is None:
                 VICTIMS.inc()
                 message = f"Preempted by pod {pod.uid} on node {preemption.node}"
                 self._recorder.record(_reference(victim), "Normal", "Preempted", message, cause=pod.revision)
                 continue
-            log.info("cannot preempt %s for %s: %s", victim.key, pod.key, refused)
+            log.info("cannot preempt %s for %s: %s", victim.key, pod.key, failure)
             if victim.uid in self.nodes.pods:
                 self.nodes.place(victim, preemption.node)
         if any(errors):
-            self._requeue(ClusterEvent.POD_REMOVED)  # the pod looks for another place, or asks again
+            self._requeue(ClusterEvent.POD_REMOVED)  # retry the preempting pod
 
     def _binding(self, pod: PodInfo, node: str) -> pb.CreateRequest:
         document = {
@@ -440,38 +448,42 @@ class Scheduler:
             document, pod.namespace, subresource="binding", name=pod.name, cause=pod.revision
         )
 
-    def _unbound(self, one: QueuedPod, decision: Decision, error: ApiError) -> None:
-        """A write failed. The cache may know better meanwhile: then the pod is bound or gone, and nothing is left to do."""
+    def _on_write_failed(self, queued: QueuedPod, decision: Decision, error: ApiError) -> None:
+        """Undo an assumed binding and retry, unless the cache shows that the pod was bound or deleted meanwhile."""
         if not decision.node:
             return  # only its condition was not written; the event says the same
-        ATTEMPTS.labels(one.pod.scheduler, "error").inc()
-        log.info("binding %s to %s was rejected: %s", one.pod.key, decision.node, error)
-        current = self._pod_cache.get(one.pod.namespace, one.pod.name)
-        if current is None or current.uid != one.pod.uid or current.spec.node_name:
-            if current is None or current.uid != one.pod.uid:
-                self.nodes.remove(one.pod.uid)
-            self.queue.remove(one.pod.uid)
+        ATTEMPTS.labels(queued.pod.scheduler, "error").inc()
+        log.info("binding %s to %s was rejected: %s", queued.pod.key, decision.node, error)
+        current = self._pod_cache.get(queued.pod.namespace, queued.pod.name)
+        if current is None or current.uid != queued.pod.uid or current.spec.node_name:
+            if current is None or current.uid != queued.pod.uid:
+                self.nodes.remove(queued.pod.uid)
+            self.queue.remove(queued.pod.uid)
             return
-        self.nodes.remove(one.pod.uid)
-        self.queue.failed(one)
+        self.nodes.remove(queued.pod.uid)
+        self.queue.failed(queued)
         self._requeue(ClusterEvent.POD_REMOVED)
         self._wake.set()
 
-    def _refusal(self, pod: PodInfo, decision: Decision) -> pb.PatchRequest | None:
-        """Say why: an event each time, the condition when it says something else than before."""
+    def _report_unschedulable(self, pod: PodInfo, decision: Decision) -> pb.PatchRequest | None:
+        """Record a FailedScheduling event. Return a status patch if the condition or the nominated node changed."""
         for refused in decision.refused or (RefusalCount("", NO_NODES, 0, kind=NO_NODES),):
             REFUSALS.labels(refused.plugin, refused.kind).inc()
         message = explain(decision)[:MESSAGE_MAX]
-        _, place = self._nominated.get(pod.uid, (pod, ""))
-        if place:
-            message = f"{message} Waiting for preempted pods to terminate on {place}."
+        _, nominated_node = self._nominated.get(pod.uid, (pod, ""))
+        if nominated_node:
+            message = f"{message} Waiting for preempted pods to terminate on {nominated_node}."
         self._recorder.record(_reference(pod), "Warning", "FailedScheduling", message, cause=pod.revision)
         current = self._pod_cache.get(pod.namespace, pod.name)
-        present = current.condition("PodScheduled") if current is not None else None
-        nominated = current.status.nominated_node_name if current is not None else ""
-        if present is not None and (present.status, present.message, nominated) == ("False", message, place):
+        existing = current.condition("PodScheduled") if current is not None else None
+        reported_node = current.status.nominated_node_name if current is not None else ""
+        if existing is not None and (existing.status, existing.message, reported_node) == (
+            "False",
+            message,
+            nominated_node,
+        ):
             return None
-        since = present.last_transition_time if present is not None and present.status == "False" else ""
+        since = existing.last_transition_time if existing is not None and existing.status == "False" else ""
         condition = Condition(
             type="PodScheduled",
             status="False",
@@ -485,7 +497,7 @@ class Scheduler:
             pod.name,
             {
                 "metadata": {"uid": pod.uid},
-                "status": {"conditions": [condition.to_dict()], "nominatedNodeName": place or None},
+                "status": {"conditions": [condition.to_dict()], "nominatedNodeName": nominated_node or None},
             },
             pod.namespace,
             format="strategic",
@@ -509,17 +521,17 @@ def _same_labels(old: Pod, new: Pod) -> bool:
     return old.metadata.labels == new.metadata.labels
 
 
-def _placing_differs(old: Pod, new: Pod) -> bool:
+def _affects_scheduling(old: Pod, new: Pod) -> bool:
     return old.spec != new.spec or old.deleting != new.deleting or not _same_labels(old, new)
 
 
 def _is_only_bound(old: Pod, new: Pod) -> bool:
     """Whether a pod differs from its previous state only in its node."""
-    return not _placing_differs(replace(old, spec=replace(old.spec, node_name=new.spec.node_name)), new)
+    return not _affects_scheduling(replace(old, spec=replace(old.spec, node_name=new.spec.node_name)), new)
 
 
 def _node_event(old: Node | None, new: Node) -> ClusterEvent:
-    """The changes of a node that matter here; nothing for most status reports."""
+    """Return the scheduling events that a node update causes. Most status updates cause none."""
     if old is None:
         return ClusterEvent.NODE_ADDED
     change = ClusterEvent(0)

@@ -1,4 +1,4 @@
-"""Taints against tolerations (Kubernetes' rules): which pods may be on a node, and for how long."""
+"""Matches tolerations against taints, and computes eviction times, by Kubernetes' rules."""
 
 from __future__ import annotations
 
@@ -26,22 +26,24 @@ def tolerates(toleration: Toleration, taint: Taint) -> bool:
 
 
 def eviction_time(tolerations: Iterable[Toleration], taints: Iterable[Taint], now: dt.datetime) -> dt.datetime | None:
-    """When a pod must leave a node for its NoExecute taints; None: it may stay.
+    """Return when NoExecute taints evict a pod, or None if they never do.
 
-    A taint that nothing tolerates means now. A tolerated one means timeAdded plus the shortest tolerationSeconds of the
-    tolerations that cover it, or never when none of them has a limit.
+    An untolerated taint evicts it now. A tolerated taint evicts it at timeAdded plus the shortest tolerationSeconds of
+    the matching tolerations, or never if none has a limit.
     """
     tolerations = tuple(tolerations)
-    leave: dt.datetime | None = None
+    earliest: dt.datetime | None = None
     for taint in taints:
         if taint.effect != NO_EXECUTE:
             continue
-        covering = [one for one in tolerations if tolerates(one, taint)]
-        if not covering:
+        matching = [toleration for toleration in tolerations if tolerates(toleration, taint)]
+        if not matching:
             return now
-        seconds = [one.toleration_seconds for one in covering if one.toleration_seconds is not None]
+        seconds = [
+            toleration.toleration_seconds for toleration in matching if toleration.toleration_seconds is not None
+        ]
         if seconds:
             since = parse_time(taint.time_added) if taint.time_added else now
-            at = since + dt.timedelta(seconds=max(min(seconds), 0))
-            leave = at if leave is None else min(leave, at)
-    return leave
+            deadline = since + dt.timedelta(seconds=max(min(seconds), 0))
+            earliest = deadline if earliest is None else min(earliest, deadline)
+    return earliest

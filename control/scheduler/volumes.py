@@ -23,13 +23,13 @@ from steersman.types.storage import (
 from steersman_common.localvolumes import PROVISIONER
 
 WAIT: Final = "WaitForFirstConsumer"
-NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # its volumes are made by hand
+NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # a class of statically provisioned volumes
 SHARED_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeLookup:
-    """Where claims (by namespace and name), volumes and classes are found."""
+    """Functions that look up storage objects. Claims are looked up by namespace and name."""
 
     claim: Callable[[str, str], PersistentVolumeClaim | None] = lambda _namespace, _name: None
     volume: Callable[[str], PersistentVolume | None] = lambda _name: None
@@ -41,70 +41,68 @@ class VolumeLookup:
     attachments: Callable[[], Iterable[VolumeAttachment]] = tuple
 
     def waits(self, claim: PersistentVolumeClaim) -> bool:
-        """Whether a claim gets its volume only when its pod has got a node."""
-        found = self.storage_class(claim.spec.storage_class_name) if claim.spec.storage_class_name else None
-        return found is not None and waits(claim, found)
+        """Return whether a claim's binding waits for its first consumer."""
+        storage_class = self.storage_class(claim.spec.storage_class_name) if claim.spec.storage_class_name else None
+        return storage_class is not None and waits(claim, storage_class)
 
     def volume_of(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
-        """The volume that a claim has; None: it has none yet, or lost it."""
+        """Return a claim's bound volume, or None if it is unbound or its volume is lost."""
         volume = self.volume(claim.spec.volume_name) if claim.spec.volume_name else None
-        held = volume.spec.claim_ref if volume is not None else None
-        return volume if held is not None and held.uid == claim.uid else None
+        claim_ref = volume.spec.claim_ref if volume is not None else None
+        return volume if claim_ref is not None and claim_ref.uid == claim.uid else None
 
     def unbound(self, pod: PodInfo) -> Iterator[PersistentVolumeClaim]:
         """The pod's claims that have no volume yet."""
-        for one in pod.claims:
-            claim = self.claim(pod.namespace, one.name)
+        for pod_claim in pod.claims:
+            claim = self.claim(pod.namespace, pod_claim.name)
             if claim is not None and self.volume_of(claim) is None:
                 yield claim
 
 
 def waits(claim: PersistentVolumeClaim, storage_class: StorageClass) -> bool:
-    """Whether a claim of this class gets its volume only when its pod has got a node."""
-    return storage_class.volume_binding_mode == WAIT and not is_copied_here(claim, storage_class)
+    """Return whether a claim of this class waits for its first consumer before binding."""
+    return storage_class.volume_binding_mode == WAIT and not is_local_clone(claim, storage_class)
 
 
-def is_copied_here(claim: PersistentVolumeClaim, storage_class: StorageClass) -> bool:
-    """Whether a claim begins with data that a node copies: it gets its volume at once, where the original is."""
+def is_local_clone(claim: PersistentVolumeClaim, storage_class: StorageClass) -> bool:
+    """Return whether the built-in provisioner clones a claim. A clone is provisioned at once, on its source's node."""
     return claim.spec.data_source is not None and storage_class.provisioner == PROVISIONER
 
 
 def is_exclusive(claim: PersistentVolumeClaim | None) -> bool:
-    """Whether only one node at a time may use a claim's volume; one that is not known counts as such."""
+    """Return whether only one node at a time may use a claim. An unknown claim is assumed to be exclusive."""
     return claim is None or SHARED_MODES.isdisjoint(claim.spec.access_modes)
 
 
 def unfit(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
-    """Why a volume is not for a claim; None: it is."""
-    spec, wanted = volume.spec, claim.spec
+    """Return why a volume does not satisfy a claim, or None if it does."""
+    spec, request = volume.spec, claim.spec
     if volume.deleting:
         return "it is being deleted"
-    if spec.storage_class_name != wanted.storage_class_name:
-        return f"its storage class is {spec.storage_class_name!r}, not {wanted.storage_class_name!r}"
-    if spec.volume_mode != wanted.volume_mode:
-        return f"its volumeMode is {spec.volume_mode}, not {wanted.volume_mode}"
-    if spec.volume_attributes_class_name != wanted.volume_attributes_class_name:
+    if spec.storage_class_name != request.storage_class_name:
+        return f"its storage class is {spec.storage_class_name!r}, not {request.storage_class_name!r}"
+    if spec.volume_mode != request.volume_mode:
+        return f"its volumeMode is {spec.volume_mode}, not {request.volume_mode}"
+    if spec.volume_attributes_class_name != request.volume_attributes_class_name:
         return (
             f"its VolumeAttributesClass is {spec.volume_attributes_class_name!r}, not "
-            f"{wanted.volume_attributes_class_name!r}"
+            f"{request.volume_attributes_class_name!r}"
         )
-    missing = set(wanted.access_modes) - set(spec.access_modes)
+    missing = set(request.access_modes) - set(spec.access_modes)
     if missing:
         return f"it lacks the access mode {', '.join(sorted(missing))}"
     if size(volume) < requested_size(claim):
-        return (
-            f"its capacity is {spec.capacity.get('storage', '0')}, less than {wanted.resources.requests.get('storage')}"
-        )
-    if wanted.selector is not None and not from_label_selector(wanted.selector).matches(volume.metadata.labels):
+        return f"its capacity is {spec.capacity.get('storage', '0')}, less than {request.resources.requests.get('storage')}"
+    if request.selector is not None and not from_label_selector(request.selector).matches(volume.metadata.labels):
         return "its labels do not match the claim's selector"
     return None
 
 
 def size(volume: PersistentVolume) -> Any:
-    """What a volume holds."""
+    """Return a volume's capacity in bytes."""
     return quantity.parse(str(volume.spec.capacity.get("storage", "0")))
 
 
 def requested_size(claim: PersistentVolumeClaim) -> Any:
-    """What a claim asks for."""
+    """Return a claim's requested storage in bytes."""
     return quantity.parse(str(claim.spec.resources.requests.get("storage", "0")))

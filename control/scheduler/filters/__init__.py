@@ -1,4 +1,4 @@
-"""The rules that a node must satisfy to take a pod, in the order in which they are tried: cheap and final ones first."""
+"""The filter plug-ins, in the order in which they run. Cheap and decisive filters come first."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from control.scheduler.filters import (
 from control.scheduler.plugin import Filter
 
 DEFAULT: tuple[Filter, ...] = (
-    volume_binding.FILTER,  # first: when a claim isn't ready, no node is the reason
+    volume_binding.FILTER,  # first, so that an unready claim is not reported as a problem of the nodes
     node_unschedulable.FILTER,
     node_name.FILTER,
     taint_toleration.FILTER,

@@ -1,8 +1,8 @@
 """InterPodAffinity: required affinity and anti-affinity to pods, by topology domain.
 
-A pod goes only into domains that hold a pod matching each of its affinity terms; the first of a group that attracts
-itself may go anywhere that has the labels. It stays out of domains that hold pods matching its anti-affinity, and out
-of those whose pods' anti-affinity matches it.
+A node's domain must contain a matching pod for each affinity term. If no pod matches yet and the pod matches its own
+terms, it may use any node that has the topology keys. Anti-affinity applies in both directions: a pod avoids the domains
+of pods that its terms match, and of pods whose terms match it.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ REPELLED = "node(s) didn't satisfy existing pods anti-affinity rules"
 def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     refusals = []
     if pod.affinity:
-        refusals.append(Refusal(AFFINITY, ~_attracted(pod, nodes)))
+        refusals.append(Refusal(AFFINITY, ~_satisfies_affinity(pod, nodes)))
     for term in pod.anti_affinity:
         refusals.append(Refusal(ANTI_AFFINITY, _domains_with(term, nodes)))
     if nodes.with_anti_affinity:
@@ -38,16 +38,16 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     return refusals
 
 
-def _attracted(pod: PodInfo, nodes: NodeTable) -> Mask:
+def _satisfies_affinity(pod: PodInfo, nodes: NodeTable) -> Mask:
     mask = np.ones(nodes.size, np.bool_)
     labelled = np.ones(nodes.size, np.bool_)
-    anyone = False
+    any_match = False
     for term in pod.affinity:
-        there = _domains_with(term, nodes)
-        anyone = anyone or bool(there.any())
-        mask &= there
+        has_match = _domains_with(term, nodes)
+        any_match = any_match or bool(has_match.any())
+        mask &= has_match
         labelled &= nodes.codes(term.topology_key)[0] >= 0
-    if not anyone and all(nodes.selects(term.pods, pod) for term in pod.affinity):
+    if not any_match and all(nodes.selects(term.pods, pod) for term in pod.affinity):
         return labelled
     return mask
 
@@ -57,9 +57,9 @@ def _domains_with(term: PodTerm, nodes: NodeTable) -> Mask:
     column, values = nodes.codes(term.topology_key)
     if not values:
         return np.zeros(nodes.size, np.bool_)
-    there = nodes.counted(term.pods) > 0
+    has_match = nodes.counted(term.pods) > 0
     occupied = np.zeros(len(values), np.bool_)
-    occupied[column[there & (column >= 0)]] = True
+    occupied[column[has_match & (column >= 0)]] = True
     return (column >= 0) & occupied[np.maximum(column, 0)]
 
 

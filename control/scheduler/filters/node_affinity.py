@@ -1,7 +1,7 @@
 """NodeAffinity: nodeSelector and the required node affinity, on labels and on the field metadata.name.
 
-All of nodeSelector must hold, and one of the terms; all of a term's expressions must hold; a term without any selects
-nothing.
+A node must match the whole nodeSelector and at least one affinity term. A term matches if all its expressions do. An
+empty term matches no node.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
 
 
 def allowed(pod: PodInfo, nodes: NodeTable) -> Mask:
-    """The nodes that selector and affinity admit; also what topology spreading counts over."""
+    """Return the nodes that match a pod's nodeSelector and required affinity. Topology spreading also uses this."""
     mask = np.ones(nodes.size, np.bool_)
     for key, value in pod.node_selector.items():
         mask &= nodes.having(key, (value,))
     if pod.required_nodes is not None:
-        either = np.zeros(nodes.size, np.bool_)
+        any_term = np.zeros(nodes.size, np.bool_)
         for term in pod.required_nodes.node_selector_terms:
-            either |= matching(term, nodes)
-        mask &= either
+            any_term |= matching(term, nodes)
+        mask &= any_term
     return mask
 
 
@@ -61,24 +61,24 @@ def _expression(expression: NodeSelectorRequirement, nodes: NodeTable) -> Mask:
         case "DoesNotExist":
             return column < 0
         case "Gt":
-            return np.isin(column, _numbers(values, expression, lambda value, limit: value > limit))
+            return np.isin(column, _matching_codes(values, expression, lambda value, limit: value > limit))
         case "Lt":
-            return np.isin(column, _numbers(values, expression, lambda value, limit: value < limit))
+            return np.isin(column, _matching_codes(values, expression, lambda value, limit: value < limit))
     return np.zeros(nodes.size, np.bool_)  # the API refuses other operators
 
 
-def _numbers(
-    values: Sequence[str], expression: NodeSelectorRequirement, holds: Callable[[int, int], bool]
+def _matching_codes(
+    values: Sequence[str], expression: NodeSelectorRequirement, compare: Callable[[int, int], bool]
 ) -> list[int]:
-    """Codes of the values that are integers and compare as asked."""
-    found = []
+    """Return the codes of the integer label values that satisfy the comparison."""
+    codes = []
     for code, value in enumerate(values):
         try:
-            if holds(int(value), int(expression.values[0])):
-                found.append(code)
+            if compare(int(value), int(expression.values[0])):
+                codes.append(code)
         except (ValueError, IndexError):
             continue
-    return found
+    return codes
 
 
 def _field(expression: NodeSelectorRequirement, nodes: NodeTable) -> Mask:

@@ -19,17 +19,19 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
         return ()
     taken = np.zeros(nodes.size, np.bool_)
     for row, by_pod in nodes.ports.items():
-        if any(clash(pod.ports, theirs) for uid, theirs in by_pod.items() if uid != pod.uid):
+        if any(clash(pod.ports, ports) for uid, ports in by_pod.items() if uid != pod.uid):
             taken[row] = True
     return (Refusal(REASON, taken),)
 
 
-def clash(wanted: Iterable[HostPort], taken: Iterable[HostPort]) -> bool:
-    """Whether two sets of host ports cannot be on one node."""
+def clash(requested: Iterable[HostPort], taken: Iterable[HostPort]) -> bool:
+    """Return whether two sets of host ports conflict."""
     return any(
-        protocol == other and port == number and (address == theirs or ANY in (address, theirs))
-        for protocol, address, port in wanted
-        for other, theirs, number in taken
+        protocol == taken_protocol
+        and port == taken_port
+        and (address == taken_address or ANY in (address, taken_address))
+        for protocol, address, port in requested
+        for taken_protocol, taken_address, taken_port in taken
     )
 
 

@@ -16,23 +16,25 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     for resource, amount in pod.requests.items():
         if amount == 0:
             continue
-        short = nodes.free(resource) < amount
-        if short.any():
+        insufficient = nodes.free(resource) < amount
+        if insufficient.any():
             reason = "Too many pods" if resource == PODS else f"Insufficient {resource}"
-            refusals.append(Refusal(reason, short, partial(_numbers, resource, amount, nodes)))
+            refusals.append(Refusal(reason, insufficient, partial(_describe_shortage, resource, amount, nodes)))
     return refusals
 
 
-def _numbers(resource: str, amount: int, nodes: NodeTable, refused: Mask) -> str:
-    """ "4 requested, at most 1500m of 2 free on node-1": what would have to change."""
+def _describe_shortage(resource: str, amount: int, nodes: NodeTable, refused: Mask) -> str:
+    """Describe the closest fit, such as "4 requested, at most 1500m of 2 free on node-1"."""
     free = nodes.free(resource)
     row = max((int(row) for row in refused.nonzero()[0]), key=lambda r: (int(free[r]), nodes.names[r]))
     total = int(nodes.allocatable[nodes.resources[resource], row])
-    left = quantity.render(resource, max(int(free[row]), 0))
+    free_text = quantity.render(resource, max(int(free[row]), 0))
     if resource == PODS:
         return f"{nodes.names[row]} has {total - int(free[row])} of {total}"
     requested = quantity.render(resource, amount)
-    return f"{requested} requested, at most {left} of {quantity.render(resource, total)} free on {nodes.names[row]}"
+    return (
+        f"{requested} requested, at most {free_text} of {quantity.render(resource, total)} free on {nodes.names[row]}"
+    )
 
 
 FILTER = Filter(

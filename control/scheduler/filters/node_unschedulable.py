@@ -15,7 +15,7 @@ CORDON = Taint(key=UNSCHEDULABLE, effect=NO_SCHEDULE)
 
 
 def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
-    if any(tolerates(one, CORDON) for one in pod.tolerations):
+    if any(tolerates(toleration, CORDON) for toleration in pod.tolerations):
         return ()
     return (Refusal(REASON, nodes.unschedulable.copy()),)
 

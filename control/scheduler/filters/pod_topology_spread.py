@@ -1,7 +1,7 @@
 """PodTopologySpread: with DoNotSchedule, no domain may have more than maxSkew matching pods over the emptiest one.
 
 Domains are the label's values among the nodes that the constraint's policies include (KEP-895, KEP-3094).
-With fewer than minDomains of them, the emptiest counts as empty.
+If there are fewer than minDomains domains, the minimum count is taken to be 0.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     labelled = with_labels(pod.spreads, nodes)
     refusals: list[Refusal] = []
     for spread in pod.spreads:
-        refusals.extend(_one(pod, spread, nodes, labelled & included(pod, spread, nodes)))
+        refusals.extend(_check_constraint(pod, spread, nodes, labelled & included(pod, spread, nodes)))
     return refusals
 
 
@@ -48,7 +48,7 @@ def included(pod: PodInfo, spread: Spread, nodes: NodeTable) -> Mask:
     return mask
 
 
-def _one(pod: PodInfo, spread: Spread, nodes: NodeTable, admitted: Mask) -> Sequence[Refusal]:
+def _check_constraint(pod: PodInfo, spread: Spread, nodes: NodeTable, admitted: Mask) -> Sequence[Refusal]:
     column, values = nodes.codes(spread.topology_key)
     missing = Refusal(MISSING, column < 0)
     if not values or not admitted.any():
@@ -56,16 +56,16 @@ def _one(pod: PodInfo, spread: Spread, nodes: NodeTable, admitted: Mask) -> Sequ
     counts = nodes.counted(spread.pods)
     per_domain = np.bincount(column[admitted], weights=counts[admitted], minlength=len(values))
     exists = np.bincount(column[admitted], minlength=len(values)) > 0
-    least = float(per_domain[exists].min()) if int(exists.sum()) >= spread.min_domains else 0.0
-    itself = 1 if nodes.selects(spread.pods, pod) else 0
-    full = per_domain + itself - least > spread.max_skew
+    minimum = float(per_domain[exists].min()) if int(exists.sum()) >= spread.min_domains else 0.0
+    self_match = 1 if nodes.selects(spread.pods, pod) else 0
+    full = per_domain + self_match - minimum > spread.max_skew
     too_many = (column >= 0) & full[np.maximum(column, 0)]
-    numbers = partial(_numbers, spread, int(least))
-    return (missing, Refusal(REASON, too_many, numbers)) if too_many.any() else (missing,)
+    detail = partial(_describe_skew, spread, int(minimum))
+    return (missing, Refusal(REASON, too_many, detail)) if too_many.any() else (missing,)
 
 
-def _numbers(spread: Spread, least: int, refused: Mask) -> str:  # noqa: ARG001 - the same for every node
-    return f"maxSkew {spread.max_skew} over {spread.topology_key}, the emptiest domain has {least}"
+def _describe_skew(spread: Spread, minimum: int, refused: Mask) -> str:  # noqa: ARG001 - the same for every node
+    return f"maxSkew {spread.max_skew} over {spread.topology_key}, the emptiest domain has {minimum}"
 
 
 FILTER = Filter(

@@ -29,7 +29,9 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
 def untolerated(pod: PodInfo, taints: Sequence[Taint]) -> Taint | None:
     """The first taint that keeps the pod away, or None."""
     for taint in taints:
-        if taint.effect != PREFER_NO_SCHEDULE and not any(tolerates(one, taint) for one in pod.tolerations):
+        if taint.effect != PREFER_NO_SCHEDULE and not any(
+            tolerates(toleration, taint) for toleration in pod.tolerations
+        ):
             return taint
     return None
 

@@ -1,6 +1,6 @@
 """VolumeBinding: the node must have access to the pod's bound volumes, and be able to bind its pending claims.
 
-What keeps a pod from every node is said without numbers, as Kubernetes does: it is the pod's claim that is not ready.
+As in Kubernetes, an unready claim is reported without node counts, because the problem is the pod's and not the nodes'.
 """
 
 from __future__ import annotations
@@ -31,20 +31,20 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     refusals = []
     for name in pod.claims:
         claim = nodes.volumes.claim(pod.namespace, name.name)
-        if why := _not_ready(pod, name, claim, nodes):
-            return (Refusal(why, np.ones(nodes.size, np.bool_), kind="claim not ready", of_pod=True),)
+        if reason := _not_ready(pod, name, claim, nodes):
+            return (Refusal(reason, np.ones(nodes.size, np.bool_), kind="claim not ready", of_pod=True),)
         assert claim is not None
         volume = nodes.volumes.volume_of(claim)
         if volume is not None:
             refusals.append(Refusal(CONFLICT, ~_reachable(volume, nodes)))
         else:
-            refusals.append(Refusal(NO_VOLUME, ~_can_have(claim, nodes)))
+            refusals.append(Refusal(NO_VOLUME, ~_can_bind(claim, nodes)))
             refusals.append(Refusal(NO_CAPACITY, ~_has_capacity(claim, nodes)))
-    return [one for one in refusals if one.nodes.any()]
+    return [refusal for refusal in refusals if refusal.nodes.any()]
 
 
 def _not_ready(pod: PodInfo, name: ClaimName, claim: PersistentVolumeClaim | None, nodes: NodeTable) -> str:
-    """Why a claim can't be used on any node; "" when it can."""
+    """Return why a claim cannot be used on any node, or ""."""
     if claim is None:
         if name.ephemeral:
             return f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name.name}"'
@@ -65,65 +65,71 @@ def _reachable(volume: PersistentVolume, nodes: NodeTable) -> Mask:
     required = volume.spec.node_affinity.required if volume.spec.node_affinity is not None else None
     if required is None:
         return np.ones(nodes.size, np.bool_)
-    found = np.zeros(nodes.size, np.bool_)
+    feasible = np.zeros(nodes.size, np.bool_)
     for term in required.node_selector_terms:
-        found |= matching(term, nodes)
-    return found
+        feasible |= matching(term, nodes)
+    return feasible
 
 
-def _can_have(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
-    """The nodes where there is a free volume for a claim, or where one can be made."""
+def _can_bind(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
+    """Return the nodes on which a claim can bind to a free volume or be provisioned."""
     lookup = nodes.volumes
     storage_class = lookup.storage_class(claim.spec.storage_class_name)
     if storage_class is not None and storage_class.provisioner != NO_PROVISIONER:
         return _in_topologies(storage_class, nodes)
-    found = np.zeros(nodes.size, np.bool_)
+    feasible = np.zeros(nodes.size, np.bool_)
     for volume in lookup.volumes():
         if volume.spec.claim_ref is None and unfit(volume, claim) is None:
-            found |= _reachable(volume, nodes)
-    return found
+            feasible |= _reachable(volume, nodes)
+    return feasible
 
 
 def _in_topologies(storage_class: StorageClass, nodes: NodeTable) -> Mask:
-    """The nodes that volumes of a class may be made for (allowedTopologies)."""
+    """Return the nodes within a class's allowedTopologies."""
     terms = storage_class.allowed_topologies
     if not terms:
         return np.ones(nodes.size, np.bool_)
-    found = np.zeros(nodes.size, np.bool_)
+    feasible = np.zeros(nodes.size, np.bool_)
     for term in terms:
         mask = np.ones(nodes.size, np.bool_)
         for expression in term.match_label_expressions:
             mask &= nodes.having(expression.key, expression.values)
-        found |= mask
-    return found
+        feasible |= mask
+    return feasible
 
 
 def _has_capacity(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
-    """The nodes for which a claim's driver, if it reports how much room it has (CSIStorageCapacity), has enough."""
+    """Return the nodes with enough CSIStorageCapacity for a claim. All nodes pass if the driver does not track it."""
     lookup = nodes.volumes
     storage_class = lookup.storage_class(claim.spec.storage_class_name)
     driver = lookup.driver(storage_class.provisioner) if storage_class is not None else None
     if driver is None or not driver.spec.storage_capacity:
         return np.ones(nodes.size, np.bool_)
-    found, wanted = np.zeros(nodes.size, np.bool_), requested_size(claim)
-    for one in lookup.capacities():
-        room = one.maximum_volume_size or one.capacity
-        if one.storage_class_name == claim.spec.storage_class_name and room and quantity.parse(str(room)) >= wanted:
-            found |= _selected(one.node_topology, nodes)
-    return found
+    feasible, requested = np.zeros(nodes.size, np.bool_), requested_size(claim)
+    for entry in lookup.capacities():
+        limit = entry.maximum_volume_size or entry.capacity
+        if (
+            entry.storage_class_name == claim.spec.storage_class_name
+            and limit
+            and quantity.parse(str(limit)) >= requested
+        ):
+            feasible |= _selected(entry.node_topology, nodes)
+    return feasible
 
 
 def _selected(selector: LabelSelector | None, nodes: NodeTable) -> Mask:
-    """The nodes whose labels a selector selects: all if it is empty, none without one."""
+    """Return the nodes that match a label selector. An empty selector matches all nodes, and None matches no node."""
     if selector is None:
         return np.zeros(nodes.size, np.bool_)
-    found = np.ones(nodes.size, np.bool_)
+    feasible = np.ones(nodes.size, np.bool_)
     for key, value in selector.match_labels.items():
-        found &= nodes.having(key, (value,))
+        feasible &= nodes.having(key, (value,))
     if selector.match_expressions:
-        expressions = (NodeSelectorRequirement(one.key, one.operator, one.values) for one in selector.match_expressions)
-        found &= matching(NodeSelectorTerm(tuple(expressions)), nodes)
-    return found
+        expressions = (
+            NodeSelectorRequirement(entry.key, entry.operator, entry.values) for entry in selector.match_expressions
+        )
+        feasible &= matching(NodeSelectorTerm(tuple(expressions)), nodes)
+    return feasible
 
 
 FILTER = Filter(NAME, refuse, ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.VOLUMES)

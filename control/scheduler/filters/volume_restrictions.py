@@ -23,10 +23,10 @@ ONE_NODE: Final = "node(s) can't use a ReadWriteOnce volume that is in use on an
 
 def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     refusals = []
-    for one in pod.claims:
-        users = nodes.claim_users.get(f"{pod.namespace}/{one.name}", {})
+    for pod_claim in pod.claims:
+        users = nodes.claim_users.get(f"{pod.namespace}/{pod_claim.name}", {})
         rows = [row for uid, row in users.items() if uid != pod.uid]
-        claim = nodes.volumes.claim(pod.namespace, one.name)
+        claim = nodes.volumes.claim(pod.namespace, pod_claim.name)
         if not rows or claim is None or not is_exclusive(claim):
             continue
         elsewhere = np.ones(nodes.size, np.bool_)

@@ -1,4 +1,4 @@
-"""BalancedAllocation: better where CPU and memory are used in similar proportions, so that neither is left over alone."""
+"""BalancedAllocation: prefers nodes where CPU and memory are requested in similar proportions, to strand neither."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from control.scheduler.pod import PodInfo
 from control.scheduler.scores.least_allocated import fractions
 
 
-def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - the form of a score
+def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - required by Score
     used = fractions(pod, nodes)
     deviation: Scores = np.abs(used[0] - used[1]) / 2.0  # the standard deviation of two numbers
     return MAX_NODE_SCORE * (1.0 - deviation)

@@ -1,8 +1,7 @@
-"""InterPodAffinity: the domains of pods that a pod would be near, or far from, by the weights of the preferred terms.
+"""InterPodAffinity: scores nodes by the weights of preferred pod affinity and anti-affinity terms.
 
-It works both ways, as in Kubernetes: a placed pod that prefers to be near such a pod (or must be, which counts
-HARD_POD_AFFINITY_WEIGHT) pulls it, one that prefers to be far pushes it away. Every matching pod of a domain counts,
-for each node of that domain.
+As in Kubernetes, the terms of already placed pods count too, if they match the new pod. Their required affinity terms
+have the weight HARD_POD_AFFINITY_WEIGHT. Each matching pod counts for every node in its topology domain.
 """
 
 from __future__ import annotations
@@ -20,18 +19,18 @@ def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
     total = np.zeros(nodes.size, np.float64)
     for weight, term in pod.preferred_pods:
         total += weight * _by_domain(term, nodes, nodes.counted(term.pods))
-    for (weight, term), places in nodes.weighted_terms.items():
+    for (weight, term), by_row in nodes.weighted_terms.items():
         if nodes.selects(term.pods, pod):
-            there = np.zeros(nodes.size, np.int32)
-            there[list(places)] = list(places.values())
-            total += weight * _by_domain(term, nodes, there)
+            counts = np.zeros(nodes.size, np.int32)
+            counts[list(by_row)] = list(by_row.values())
+            total += weight * _by_domain(term, nodes, counts)
     low = float(np.min(total, where=among, initial=np.inf))
     high = float(np.max(total, where=among, initial=-np.inf))
     return MAX_NODE_SCORE * (total - low) / (high - low) if high > low else 0.0
 
 
 def _by_domain(term: PodTerm, nodes: NodeTable, pods: Counts) -> Scores:
-    """For each node, how many of the pods (given per node) are in its domain."""
+    """Convert per-node pod counts to the total in each node's topology domain."""
     column, values = nodes.codes(term.topology_key)
     if not values:
         return np.zeros(nodes.size, np.float64)

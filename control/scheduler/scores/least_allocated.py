@@ -1,4 +1,4 @@
-"""LeastAllocated: the emptier a node is with the pod on it, in CPU and memory alike, the better."""
+"""LeastAllocated: prefers nodes with the largest share of CPU and memory free after adding the pod."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from control.scheduler.plugin import MAX_NODE_SCORE, Score
 from control.scheduler.pod import PodInfo
 
 
-def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - the form of a score
+def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - required by Score
     cpu, memory = fractions(pod, nodes)
     return MAX_NODE_SCORE - (cpu + memory) * (MAX_NODE_SCORE / 2)
 
 
 def fractions(pod: PodInfo, nodes: NodeTable) -> Scores:
-    """Two rows, CPU and memory: the part of each node's allocatable that is in use with the pod on it, at most 1."""
+    """Return each node's requested fraction, including the pod and capped at 1. Row 0 is CPU, and row 1 is memory."""
     added = np.array([[pod.nonzero_cpu], [pod.nonzero_memory]], np.int64)
     return np.minimum((nodes.nonzero_requested + added) / np.maximum(nodes.allocatable[:2], 1), 1.0)
 

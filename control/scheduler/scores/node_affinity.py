@@ -1,4 +1,4 @@
-"""NodeAffinity: the preferred terms that a node matches, by their weights."""
+"""NodeAffinity: scores nodes by the total weight of the preferred terms that they match."""
 
 from __future__ import annotations
 

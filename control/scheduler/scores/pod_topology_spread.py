@@ -1,8 +1,8 @@
-"""PodTopologySpread: the emptier domains are better, by the pod's constraints with ScheduleAnyway.
+"""PodTopologySpread: prefers domains with fewer matching pods, for constraints with ScheduleAnyway.
 
-Without such, the pods of one owner are kept apart by node and by zone (Kubernetes' system defaults).
-The weight of a topology grows with the logarithm of its number of domains, so that three zones and a thousand nodes
-both count.
+Without such constraints, the pods of one owner are spread by node and by zone (Kubernetes' system defaults). A
+topology's weight grows with the logarithm of its number of domains, so that three zones and a thousand nodes both have
+an effect.
 """
 
 from __future__ import annotations
@@ -24,29 +24,29 @@ def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
     if not pod.owner:
         return MAX_NODE_SCORE
     counts = nodes.counted(pod.owner)
-    against: Scores = counts.astype(np.float64) * math.log(np.count_nonzero(among) + 2)
+    penalty: Scores = counts.astype(np.float64) * math.log(np.count_nonzero(among) + 2)
     column, values = nodes.codes(ZONE_LABEL)
     if values:
         per_zone = np.bincount(column[column >= 0], weights=counts[column >= 0], minlength=len(values))
-        against += np.where(column >= 0, per_zone[np.maximum(column, 0)], 0.0) * math.log(len(values) + 2)
-    return normalize_reversed(against, among)
+        penalty += np.where(column >= 0, per_zone[np.maximum(column, 0)], 0.0) * math.log(len(values) + 2)
+    return normalize_reversed(penalty, among)
 
 
 def _by_constraints(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
-    """Nodes that lack a topology key get nothing. A larger maxSkew makes differences count less."""
+    """Score by the pod's constraints. Nodes without a topology key score 0, and a larger maxSkew flattens scores."""
     labelled = with_labels(pod.preferred_spreads, nodes)
     rated = among & labelled
     if not rated.any():
         return 0.0
-    against = np.zeros(nodes.size, np.float64)
+    penalty = np.zeros(nodes.size, np.float64)
     for spread in pod.preferred_spreads:
         column, values = nodes.codes(spread.topology_key)
         counting = labelled & included(pod, spread, nodes)
         per_domain = np.bincount(column[counting], weights=nodes.counted(spread.pods)[counting], minlength=len(values))
         weight = math.log(len(np.unique(column[rated])) + 2)
-        against += per_domain[np.maximum(column, 0)] * weight + spread.max_skew - 1
-    low, high = float(against[rated].min()), float(against[rated].max())
-    return np.where(rated, MAX_NODE_SCORE * (high + low - against) / high if high else MAX_NODE_SCORE, 0.0)
+        penalty += per_domain[np.maximum(column, 0)] * weight + spread.max_skew - 1
+    low, high = float(penalty[rated].min()), float(penalty[rated].max())
+    return np.where(rated, MAX_NODE_SCORE * (high + low - penalty) / high if high else MAX_NODE_SCORE, 0.0)
 
 
 SCORE = Score("PodTopologySpread", rate, weight=2.0)

@@ -13,15 +13,15 @@ from steersman.types.core import Taint
 
 def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
     column, sets = nodes.taint_sets()
-    against = np.array([_against(pod, taints) for taints in sets], np.float64)
-    if not against.any():
+    penalty = np.array([_count_untolerated(pod, taints) for taints in sets], np.float64)
+    if not penalty.any():
         return MAX_NODE_SCORE
-    return normalize_reversed(against[column], among)
+    return normalize_reversed(penalty[column], among)
 
 
-def _against(pod: PodInfo, taints: tuple[Taint, ...]) -> int:
+def _count_untolerated(pod: PodInfo, taints: tuple[Taint, ...]) -> int:
     return sum(
-        taint.effect == PREFER_NO_SCHEDULE and not any(tolerates(one, taint) for one in pod.tolerations)
+        taint.effect == PREFER_NO_SCHEDULE and not any(tolerates(toleration, taint) for toleration in pod.tolerations)
         for taint in taints
     )
 

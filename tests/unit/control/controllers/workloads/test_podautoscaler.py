@@ -113,7 +113,7 @@ def test_a_pod_requests_what_its_containers_and_sidecars_request() -> None:
     )
     facts = metrics_info(pod, "cpu")
     assert facts.requests == {"c": 250, "d": None, "proxy": 50}
-    assert (facts.ready, facts.started, facts.whole) == (None, LONG_AGO, None)
+    assert (facts.ready, facts.started, facts.pod_request) == (None, LONG_AGO, None)
     whole = pod.to_dict()
     whole["spec"]["resources"] = {"requests": {"cpu": "3"}}
     assert metrics_info(Pod.from_dict(whole), "cpu").whole == 3000
