@@ -8,11 +8,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from steersman._mergepatch import merge_patch
 from steersman.types import Job
 from steersman_common import localvolumes as local
 from steersman_common.images import manifests
 from steersman_common.images.reference import ImageNameError, parse
-from steersman_common.mergepatch import merge_patch
 
 Document = dict[str, Any]
 

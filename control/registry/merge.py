@@ -17,10 +17,10 @@ from control.registry import codec, patches, strategic
 from control.registry.context import IGNORE, STRICT, WARN
 from control.registry.fielderrors import SHOWN_VALUE_LIMIT
 from control.registry.resources import Document, Resource
+from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError, Cause, bad_request
 from steersman_common.changes import LAST_APPLIED
 from steersman_common.gojson import go_json
-from steersman_common.mergepatch import merge_patch
 
 JSON, MERGE, STRATEGIC = "json", "merge", "strategic"  # patch formats
 NOT_STRATEGIC: Final = (

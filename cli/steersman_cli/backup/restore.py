@@ -21,6 +21,7 @@ from typing import Any, Final
 import msgspec
 
 from steersman._files import open_atomically
+from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError
 from steersman_cli.backup import catalog, images
 from steersman_cli.backup.catalog import Backup, Omission, SavedVolume
@@ -38,7 +39,6 @@ from steersman_cli.volumes.transfer import DataExistsError
 from steersman_common import savedobjects as objects
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
-from steersman_common.mergepatch import merge_patch
 from steersman_common.trash import TRASHED
 
 Document = dict[str, Any]

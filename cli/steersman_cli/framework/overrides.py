@@ -6,8 +6,8 @@ import json
 
 import click
 
+from steersman._mergepatch import merge_patch
 from steersman.manifests import Document
-from steersman_common.mergepatch import merge_patch
 
 overrides_option = click.option(
     "--overrides", default="", metavar="JSON", help="Inline JSON that is merged into the generated object."

@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 import msgspec
 
+from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import parsed_text
@@ -25,7 +26,6 @@ from steersman_cli.commands.workloads.rollout_status import Workload
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.session import Document, Session, label_of
-from steersman_common.mergepatch import create_merge_patch
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 EDIT_ATTEMPTS: Final = 10  # controllers may write the status between an edit's read and its write

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import click
 
+from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document, manifests
@@ -24,7 +25,6 @@ from steersman_cli.formats.documents import without_managers, yaml_text
 from steersman_cli.framework.errors import cause_lines, print_errors
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, namespace_for, single_target
-from steersman_common.mergepatch import create_merge_patch
 
 
 def _editor_command(editor: str) -> list[str]:

@@ -16,6 +16,7 @@ from typing import Any, Final
 import click
 
 from steersman import quantity
+from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document
@@ -26,7 +27,6 @@ from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import list_option, parse_pairs
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, Target
-from steersman_common.mergepatch import create_merge_patch
 
 Change = Callable[[AsyncClient, Document], Awaitable[None]]
 

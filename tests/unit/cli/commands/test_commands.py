@@ -6,6 +6,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from steersman._mergepatch import create_merge_patch, merge_patch
 from steersman.client import ObjectList
 from steersman.types import DaemonSet, Deployment, StatefulSet
 from steersman.v1 import objects_pb2 as pb
@@ -19,7 +20,6 @@ from steersman_cli.framework import durations, output
 from steersman_cli.framework.arguments import reorder_arguments
 from steersman_cli.main import run, steer
 from steersman_common.durations import human_duration
-from steersman_common.mergepatch import create_merge_patch, merge_patch
 
 
 @pytest.mark.parametrize(

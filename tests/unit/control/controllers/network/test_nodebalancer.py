@@ -7,9 +7,9 @@ import pytest
 
 from control.controllers.network.loadbalancer import CLASS
 from control.controllers.network.nodebalancer import CLOUD_FINALIZER, Host, View, reconcile, taken_ports
+from steersman._mergepatch import merge_patch
 from steersman._reconciliation.intents import Patch
 from steersman.types import Node, Service
-from steersman_common.mergepatch import merge_patch
 from steersman_common.nodebalancer import condition_of
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
