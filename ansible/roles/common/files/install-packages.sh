@@ -1,1 +1,1 @@
-../../../../sdk/steersman/install-packages.sh
+../../../../cli/steersman_cli/machine/install-packages.sh

@@ -62,7 +62,7 @@ def test_ctrl_c_says_what_to_do(
 def test_a_failed_image_archive_is_not_written_to_after_its_stream_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     ignored: list[Any] = []
     monkeypatch.setattr(sys, "unraisablehook", ignored.append)
-    monkeypatch.setattr(transfer._stored, "stored_manifests", Mock(side_effect=BrokenPipeError))
+    monkeypatch.setattr(transfer.stored, "stored_manifests", Mock(side_effect=BrokenPipeError))
     with pytest.raises(BrokenPipeError), io.BytesIO() as out:
         transfer.save(Mock(), [parse("web:1")], out, Mock())
     gc.collect()
