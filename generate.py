@@ -1,4 +1,4 @@
-"""Generate the SDK's files, the servers' gRPC stubs, and the servers' copy of Kubernetes' schemas during a build."""
+"""Generate the SDK's files, the servers' gRPC stubs and schemas, and the Grafana dashboards during a build."""
 
 from __future__ import annotations
 
@@ -20,5 +20,6 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         for package in ("control", "node"):
             sdk["generate"](root / "proto", f"{package}/**/*.proto", root)
         (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(sdk["schemas"](), mtime=0))
+        runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"), run_name="__main__")
         if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place
             build_data["force_include"]["steersman_servers.py"] = "steersman_servers/__init__.py"

@@ -33,6 +33,7 @@ INPUTS: Final = (
     "pyproject.toml",
     "sdk/pyproject.toml",
     "generate.py",
+    "monitoring/grafana/dashboards.py",
     "sdk/generate.py",
     "sdk/generate_models.py",
     "scripts/setup_venv.py",

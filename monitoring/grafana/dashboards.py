@@ -1,4 +1,4 @@
-"""Grafana's dashboards as code: run this to regenerate dashboards/*.json, which Grafana reads (`provisioning/`).
+"""Grafana's dashboards as code. The build runs this to write dashboards/*.json, which Grafana reads (`provisioning/`).
 
 A dashboard is a list of panels; a panel is a title, queries by the legend of their series, and a unit. How they look is
 decided once, here. Queries use the variables that their dashboard declares, and Grafana's `$__rate_interval`.
@@ -567,9 +567,9 @@ def files() -> dict[str, str]:
 
 
 def main() -> None:
-    """Write the files."""
+    DIRECTORY.mkdir(exist_ok=True)
     for name, content in files().items():
-        (DIRECTORY / name).write_text(content)
+        (DIRECTORY / name).write_text(content, encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ import pytest
 import steersman_servers
 
 ROOT = Path(__file__).resolve().parents[2]
-NOT_BUILT = (".*", "__pycache__", "ansible", "bench", "build", "docs", "tests", "core_v1.py", "_index.pyi")
+NOT_BUILT = (".*", "__pycache__", "ansible", "bench", "build", "dashboards", "docs", "tests", "core_v1.py", "_index.pyi")
 
 
 @pytest.fixture(scope="module")
@@ -86,6 +86,7 @@ def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
     data = {
         "steersman_servers/control/ui/index.html",
         "steersman_servers/examples/guestbook/store.yaml",
+        "steersman_servers/monitoring/grafana/dashboards/cluster.json",
         "steersman_servers/monitoring/prometheus/access.yaml",
     }
     assert packages | generated | data | {"steersman_servers/__init__.py"} <= files

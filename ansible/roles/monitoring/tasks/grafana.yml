@@ -29,12 +29,16 @@
 
 - name: Install the dashboards and the data source
   ansible.builtin.copy:
-    src: "{{ steersman_monitoring }}/grafana/{{ item.from }}/"
+    src: "{{ in_checkout if in_checkout is directory else installed }}/"
     dest: "{{ item.to }}/"
     owner: root
     group: grafana
     mode: "0640"
     directory_mode: "0750"
+  vars: # The build generates the dashboards, so a checkout lacks them if the tools were installed elsewhere.
+    in_checkout: "{{ steersman_monitoring }}/grafana/{{ item.from }}"
+    find_home: "{{ steersman_tools | quote }}/python -P -c 'import steersman_servers; print(steersman_servers.HOME)'"
+    installed: "{{ lookup('ansible.builtin.pipe', find_home) }}/monitoring/grafana/{{ item.from }}"
   loop:
     - { from: dashboards, to: /etc/grafana/dashboards/steersman }
     - { from: provisioning, to: /etc/grafana/provisioning }
