@@ -121,8 +121,8 @@ def version(request) -> Path:
     return Path(request.param.path)
 
 
-def test_kubectl_gives_rights_and_asks_for_them(plane, version):
-    space = f"team-{version.name.replace('.', '-')}"
+def test_kubectl_gives_rights_and_asks_for_them(plane, version, request):
+    space = f"team-{request.node.callspec.id.replace('.', '-')}"
 
     def kubectl(user: str, *words: str, given: str = "") -> tuple[int, str]:
         done = plane.kubectl(version, user, *words, given=given)

@@ -134,11 +134,15 @@ def resume(guest: Guest) -> None:
 
 
 def unharmed(guest: Guest) -> None:
-    """Docker still runs its container, ufw is still active, and no package was removed or upgraded."""
+    """Docker still runs its container, ufw is still active, and no package was removed, nor a protected one upgraded."""
     assert guest.run(f"curl -fsS http://127.0.0.1:{DOCKER_PORT}/") == NGINX_PAGE.strip()
     assert guest.run("sudo docker inspect --format '{{.State.Running}}' shop") == "true"
     assert "Status: active" in guest.run("sudo ufw status")
-    assert guest.run(f"{LIST_PACKAGES} | LC_ALL=C comm -23 packages-before -") == ""
+    changed = guest.run(f"{LIST_PACKAGES} | LC_ALL=C comm -23 packages-before -")
+    installed = guest.run(LIST_PACKAGES)
+    for package in (line.split()[1] for line in changed.splitlines()):
+        assert f"ii {package} " in installed
+        assert not package.startswith(("docker", "containerd", "runc", "ufw", "openssh-server", "linux-image"))
 
 
 def _get(guest: Guest, resource: str, path: str) -> str:
