@@ -152,7 +152,7 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
 
 
 def kind_of(target: CrossVersionObjectReference) -> str:
-    """A reference's kind as the client names it."""
+    """Return a reference's kind in the client's form, such as "apps/v1/Deployment"."""
     return f"{target.api_version}/{target.kind}" if target.api_version else target.kind
 
 

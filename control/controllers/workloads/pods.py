@@ -28,9 +28,9 @@ Document = dict[str, Any]
 
 
 def creatable(owner: KubeObject, missing: int, pending: int, failure: Failure | None, plan: Plan) -> int:
-    """How many of the missing pods to create in this round; one at a time while the API refuses them.
+    """Return how many missing pods to create in this round. After a rejected creation, try only one.
 
-    The limit on pending pods makes the number of pods follow the cluster's capacity, whatever `replicas` says.
+    The limit on pending pods ties the number of pods to the cluster's capacity, however large `replicas` is.
     """
     if missing > 0 and pending >= PENDING_LIMIT:
         message = (

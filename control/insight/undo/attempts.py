@@ -18,10 +18,11 @@ Planner = Callable[[View, Change, Change | None], Sequence[Inverse]]
 
 
 def last_change(view: View, key: str, plan: Planner, started_at: int) -> int:
-    """A revision of an object's last change; 0 if there is none. Raises ApiError.
+    """Return a revision of an object's last change, or 0 if there is none. Raises ApiError.
 
-    An interrupted undo stands for the change that it was undoing, so that the same command continues it. So does
-    a finished undo after the revision `started_at`, at which the client began an attempt whose result it never got.
+    If the last change is an interrupted undo, return the change that it was undoing, so that repeating the command
+    continues it. The same applies to an undo that finished after the revision `started_at`, because the client is then
+    retrying an attempt whose response it lost.
     """
     revision = _last_write(view, key)
     last = changes.change(view, revision)

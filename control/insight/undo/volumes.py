@@ -40,7 +40,7 @@ def fate_of_data(view: View, claim: Document) -> str:
 
 
 def with_data(view: View, change: Change, plan: Sequence[Inverse], may_patch: MayPatch) -> list[Inverse]:
-    """A plan with the patches that its claims need, and with an error for each claim that does not get its data."""
+    """Add the patches that reconnect a plan's claims, and an error for each claim that cannot get its data."""
     entries = {entry.key: _without_reclaimed_volume(entry) for entry in plan}
     for entry in plan:
         timeline = timeline_of(view, entry.key) if entry.key.startswith(_CLAIMS) else None

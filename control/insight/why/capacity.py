@@ -54,7 +54,7 @@ def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Expl
 
 
 def _not_writable(claim: PersistentVolumeClaim) -> Explanation | None:
-    """A volume whose node reports that it turned read-only, or that the disk below it is full."""
+    """Explain a volume that has become read-only, or whose underlying disk is full."""
     problem = next((entry for entry in claim.status.conditions if entry.type in (DISK_FULL, READ_ONLY)), None)
     if problem is None:
         return None

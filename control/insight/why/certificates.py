@@ -43,7 +43,7 @@ def examine(view: View, namespace: str, uid: str) -> Iterator[Explanation]:
 
 
 def overdue(view: View, namespace: str, name: str) -> Iterator[Explanation]:
-    """An automatic certificate that nobody has tried to renew."""
+    """Explain an automatic certificate whose renewal is overdue."""
     secret = view.get(Secret, namespace, name)
     certificate = None if is_foreign(secret) else certificate_in(secret)
     if certificate is not None and certificate.at(URGENT_AT) < view.now:

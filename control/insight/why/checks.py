@@ -29,5 +29,5 @@ _CHECKED: Final = {
 
 
 def checked(view: View, kind: str) -> Finding:
-    """What was checked about an object of a kind. For other kinds, the objects that were read."""
+    """List the checks for a kind. For a kind without a list, name the resources that were read."""
     return Finding(text=f"checked: {_CHECKED.get(kind) or ', '.join(view.looked_at)}")

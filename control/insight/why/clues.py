@@ -156,7 +156,7 @@ def _missing_file(failure: Failure) -> Clue | None:
 
 
 def _permission(failure: Failure) -> Clue | None:
-    """A volume that belongs to root, in a container that runs as another user."""
+    """Detect a volume that belongs to root, in a container that runs as another user."""
     own, shared = failure.container.security_context, failure.pod.spec.security_context
     user = next((context.run_as_user for context in (own, shared) if context and context.run_as_user is not None), 0)
     mounted = mount_of(failure.pod, failure.container, _path(failure.line))
@@ -185,7 +185,7 @@ def _localhost(failure: Failure) -> Clue | None:
 
 
 def _service_link(failure: Failure) -> Clue | None:
-    """A Service's NAME_PORT variable, which programs mistake for their own port setting."""
+    """Detect a Service's NAME_PORT variable that the program mistook for its own port setting."""
     address = re.search(r"tcp://([\d.]+):", failure.line)
     if address is None or not failure.pod.spec.enable_service_links:
         return None
@@ -202,7 +202,7 @@ def _service_link(failure: Failure) -> Clue | None:
 
 
 def _secret_newline(failure: Failure) -> Clue | None:
-    """A credential that was encoded with `echo` instead of `echo -n`."""
+    """Detect a credential that was encoded with `echo` instead of `echo -n`."""
     if not re.search(r"auth|password|credential|token|access denied|invalid header", failure.line, re.IGNORECASE):
         return None
     for use in configuration.uses(failure.pod, failure.container):

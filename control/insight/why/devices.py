@@ -57,7 +57,7 @@ def unhealthy(view: View, pod: Pod) -> Iterator[Explanation]:
 
 
 def _check_plugin(view: View, node: str) -> str:
-    """Where to look next. The API does not say which pod serves a resource, so a plug-in that is down comes first."""
+    """Suggest a device plug-in to check. The API does not say which pod serves a resource, so prefer an unready one."""
     pods = view.list(Pod) if view.may_list(Pod, "") else []
     plugins = [pod for pod in pods if pod.spec.node_name == node and not pod.finished and _is_plugin(pod)]
     if down := next((pod for pod in plugins if not pod.ready), None):

@@ -62,7 +62,7 @@ def examine_route(view: View, route: Document) -> Iterator[Explanation]:
 
 
 def route_faults(view: View, route: Document) -> Iterator[Explanation]:
-    """What the conditions of a route and of its Gateways report."""
+    """Yield the faults in the conditions of a route and its Gateways."""
     namespace, name = route["metadata"]["namespace"], route["metadata"]["name"]
     parents = (route.get("status") or {}).get("parents") or ()
     edit = f"steer edit {route['kind'].lower()}/{name} -n {namespace}"

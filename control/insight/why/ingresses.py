@@ -97,7 +97,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
 
 
 def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
-    """A Secret for basic authentication that is missing, or has its users under another key."""
+    """Explain a basic authentication Secret that is missing, or lacks the key `auth`."""
     annotations, namespace = metadata.get("annotations") or {}, metadata["namespace"]
     name = annotations.get(f"{PREFIX}auth-secret", "").removeprefix(f"{namespace}/")
     if annotations.get(f"{PREFIX}auth-type") != "basic" or not name or "/" in name:
@@ -120,7 +120,7 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
 
 
 def class_faults(view: View, ingress: Document) -> Iterator[Explanation]:
-    """An Ingress that the built-in proxies leave to another controller."""
+    """Explain an Ingress whose class the built-in proxies do not serve."""
     metadata, spec = ingress["metadata"], ingress["spec"]
     controllers = {obj["metadata"]["name"]: obj["spec"].get("controller", "") for obj in view.list(INGRESS_CLASS)}
     annotations = metadata.get("annotations") or {}

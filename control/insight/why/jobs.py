@@ -84,7 +84,7 @@ def _is_partly_done(pod: Pod) -> bool:
 
 
 def _outliving_container(view: View, pod: Pod) -> Explanation | None:
-    """A container that keeps a Job's pod running, which is usually a sidecar."""
+    """Explain a container, usually a sidecar, that keeps a Job's pod running."""
     if not _is_partly_done(pod):
         return None
     statuses = pod.status.container_statuses

@@ -14,7 +14,7 @@ CHECKS: Final = ("kernel", "cgroups")  # of `node/checks`
 
 
 def of_node(view: View, node: Node) -> Iterator[Explanation]:
-    """A missing feature matters only to the pods that need it, so the node is not called broken."""
+    """Report missing kernel features as informational, because they affect only the pods that need them."""
     events = [event.to_dict() for event in view.events(node.uid, "")]
     for problem in judge_host_events(events, [node]):
         if problem.check in CHECKS:

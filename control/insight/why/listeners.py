@@ -21,7 +21,7 @@ PROTOCOLS: Final = ("TCP", "UDP")  # whose sockets nodes list
 
 
 class Fault(NamedTuple):
-    """What a pod does instead of listening. `text` follows "pod NAME"."""
+    """A problem with a pod's port. `text` continues a sentence that starts with "pod NAME"."""
 
     text: str
     remedy: str = ""
@@ -34,7 +34,7 @@ def declared_ports(pod: Pod) -> Iterator[ContainerPort]:
 
 
 def target_port(pod: Pod, port: ServicePort) -> int:
-    """The pod's port behind a Service's port. 0: the pod has no port with that name and protocol."""
+    """Resolve a targetPort to a number. Return 0 if the pod has no port with that name and protocol."""
     target = port.target_port or port.port
     if isinstance(target, int):
         return target
@@ -45,7 +45,7 @@ def target_port(pod: Pod, port: ServicePort) -> int:
 
 
 def fault(sockets: Sockets, protocol: str, number: int) -> Fault | None:
-    """Why other pods cannot reach a port. None: they can, as far as the pod is concerned."""
+    """Return why a pod does not accept connections on a port, or None if its sockets show no problem."""
     outcome = sockets.outcomes.get(number) if protocol == "TCP" else None
     if outcome is Outcome.CONNECTED:
         return None
@@ -133,7 +133,7 @@ def _ports_behind(service: Service, port: ServicePort, pod: Pod) -> list[int]:
 
 
 def of_declared_ports(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation]:
-    """A ready pod that listens on none of the ports that it declares. One unused port among others is common."""
+    """Explain a ready pod that listens on none of its declared ports. A single unused port is not a fault."""
     declaring = [pod for pod in pods if _checkable(pod)][:MAX_PODS]
     replies = view.nodes.sockets(declaring, lambda pod: [port.container_port for port in _checkable(pod)])
     for pod, reply in zip(declaring, replies, strict=True):
@@ -151,7 +151,7 @@ def _checkable(pod: Pod) -> list[ContainerPort]:
 
 
 def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
-    """A port that a container declares and that something else holds. `text` is a whole clause."""
+    """Find a declared port that another container or program uses. The fault's `text` is a complete clause."""
     ports = container.ports[:MAX_PORTS]
     if (
         not ports

@@ -50,7 +50,10 @@ def of_pods(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation
 
 
 def between(view: View, client: Pod, server: Pod, attempt: str, doubt: str) -> Explanation:
-    """Why packets get lost between two pods that no known policy separates. `doubt`: why there may be such a policy."""
+    """Explain packet loss between two pods that no known policy separates.
+
+    `doubt`, if set, says why a policy may be hidden from the caller.
+    """
     if known := next(of_pods(view, [client, server], ""), None):
         return known.behind("", Finding(text=attempt))
     source, destination = client.spec.node_name, server.spec.node_name

@@ -89,7 +89,7 @@ def _examine(view: View, pod: Pod, workload: str) -> Iterator[Explanation]:
 
 
 def absent_node(view: View, name: str, workload: str) -> Explanation | None:
-    """A nodeName that names no node. The cluster deletes such pods, so a workload may have none to examine."""
+    """Explain a nodeName whose node does not exist. Such pods are deleted, so a workload may have none to examine."""
     if not name or not view.is_missing(Node, "", name):
         return None
     cause = f"its nodeName is {name}, and that node does not exist"
@@ -97,7 +97,7 @@ def absent_node(view: View, name: str, workload: str) -> Explanation | None:
 
 
 def _millibytes(pod: Pod, workload: str) -> Explanation | None:
-    """A memory limit with the suffix m, where Mi was meant."""
+    """Detect a memory limit with the suffix m, where Mi was meant."""
     for container in (*pod.spec.init_containers, *pod.spec.containers):
         limit = str(container.resources.limits.get("memory", ""))
         if limit.endswith("m") and quantity.parse(limit) < MIN_MEMORY_BYTES:

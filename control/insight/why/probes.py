@@ -92,7 +92,7 @@ def _tcp_sockets(view: View, pod: Pod, container: Container, probe: Probe) -> So
 
 
 def _port_number(container: Container, probe: Probe) -> int:
-    """The number of the probe's port, which may be given by name. 0: it has none."""
+    """Resolve a probe's port to a number, or return 0 if it has none."""
     port = _port(probe)
     if isinstance(port, int):
         return port

@@ -146,7 +146,7 @@ def _pod_security(_view: View, namespace: str, match: re.Match[str]) -> Reason:
 
 
 def _above_default_limit(view: View, namespace: str, match: re.Match[str]) -> Reason:
-    """A request above a limit that the manifest does not have, because a LimitRange added it."""
+    """Explain a request that exceeds the default limit that a LimitRange added."""
     for limit_range in view.list("LimitRange", namespace):
         for limits in limit_range["spec"].get("limits") or ():
             default = (limits.get("default") or {}).get(match["resource"])

@@ -64,7 +64,7 @@ class Request:
             )
 
     def certificate_faults(self, namespace: str) -> Iterator[Explanation]:
-        """What clients object to in the certificate. Only Secrets of `namespace`, and readable ones, are named."""
+        """Explain why clients would reject the certificate. Name only readable Secrets and those in `namespace`."""
         certificate = next((routing.certificate for routing in self._routings.values() if routing.certificate), None)
         if certificate is not None and self.url.scheme == "https":
             verdict = certificates.presented(self._view, certificate, self.url.host, namespace)
@@ -74,7 +74,7 @@ class Request:
                 yield verdict
 
     def proxy_faults(self, namespace: str) -> Iterator[Explanation]:
-        """What fails before the proxy chooses a backend."""
+        """Yield the faults that occur before the proxy chooses a backend."""
         yield from self.port_faults()
         if self._routing is not None and self._routing.tls != (self.url.scheme == "https"):
             scheme = "https" if self._routing.tls else "http"
@@ -144,7 +144,7 @@ def _summary(response: Response) -> str:
 
 
 def judge(url: Url, route: Route, response: Response) -> Explanation | None:
-    """Why a response is a failure. None: it is not, which includes a demand to log in."""
+    """Explain a failed response. Return None for any other response, including an authentication challenge."""
     status, services = response.status, listed(backend.service.partition("/")[2] for backend in route.backends)
     application = f"the application behind Service {services}"
     logs = "check the application's log"
@@ -238,7 +238,7 @@ def summary(requests: Sequence[Request], served: str, findings: Sequence[Finding
 
 
 def sample_url(scheme: str, host: str, port: int, path: str) -> Url | None:
-    """A URL that a rule matches. None: its path is a regular expression."""
+    """Build a URL that a rule matches. Return None if its path is a regular expression, or the URL is invalid."""
     if set(path) & set("()[]{}*+?|^$\\"):
         return None
     try:

@@ -136,7 +136,7 @@ class View:
         )
 
     def claim_usage(self, claim: KubeObject) -> Document | None:
-        """A claim's PersistentVolumeClaimMetrics. None: it is not measured, or this is a view of the past."""
+        """Return a claim's PersistentVolumeClaimMetrics, or None if it is not measured or this view is of the past."""
         return self._measure(claim.namespace, claim.name) if self._measure is not None else None
 
     # --- history ---
