@@ -18,9 +18,11 @@ from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from control.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
 from steersman_common.nodelabels import may_label
+from steersman_common.references import pod_references
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that shows a static one
+_PROJECTED: Final = {"serviceAccountToken": "service account tokens", "clusterTrustBundle": "clustertrustbundles"}
 _CLAIM_STATUS: Final = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
 
 
@@ -114,41 +116,10 @@ def _mirror_pod(request: Request, node: str, view: View) -> str | ApiError | Non
 
 def _named(spec: Mapping[str, Any]) -> Iterable[str]:
     """The kinds of objects that a pod's spec names."""
-    if spec.get("imagePullSecrets"):
-        yield "secrets"
-    for kind in ("initContainers", "containers", "ephemeralContainers"):
-        for container in spec.get(kind, ()):
-            for source in container.get("envFrom", ()):
-                yield "secrets" if "secretRef" in source else "configmaps"
-            for variable in container.get("env", ()):
-                value = variable.get("valueFrom") or {}
-                if "secretKeyRef" in value:
-                    yield "secrets"
-                if "configMapKeyRef" in value:
-                    yield "configmaps"
+    yield from (reference.resource for reference in pod_references(spec, pod_name=""))
     for volume in spec.get("volumes", ()):
-        if "secret" in volume or any(key.lower().endswith("secretref") for part in _parts(volume) for key in part):
-            yield "secrets"
-        if "configMap" in volume:
-            yield "configmaps"
-        if "persistentVolumeClaim" in volume or "ephemeral" in volume:
-            yield "persistentvolumeclaims"
         for source in (volume.get("projected") or {}).get("sources") or ():
-            for part, kind in _PROJECTED.items():
-                if part in source:
-                    yield kind
-
-
-_PROJECTED: Final = {
-    "secret": "secrets",
-    "configMap": "configmaps",
-    "serviceAccountToken": "service account tokens",
-    "clusterTrustBundle": "clustertrustbundles",
-}
-
-
-def _parts(volume: Mapping[str, Any]) -> Iterable[Mapping[str, Any]]:
-    return (part for part in volume.values() if isinstance(part, dict))
+            yield from (_PROJECTED[field] for field in source if field in _PROJECTED)
 
 
 # --- what else is an agent's own ------------------------------------------------------------------------------------

@@ -23,7 +23,7 @@ from steersman_common.containeroptions import HEALTHY
 from steersman_common.labels import ZONE_LABEL
 from steersman_common.localvolumes import node_of
 from steersman_common.networkpolicies import NOBODY, ParsedNetworkPolicy, read
-from steersman_common.references import claim_names, config_map_names, secret_names
+from steersman_common.references import Reference, pod_references
 from steersman_common.trash import TrashedVolume
 
 AGENT_CONDITIONS = frozenset(
@@ -303,22 +303,24 @@ class PodDocument(Document, frozen=True):
         raw = data.encode() if isinstance(data, str) else bytes(data)
         if b'"nodeName"' not in raw or not (pod := _pod.decode(raw)).spec.node_name:
             return cls(metadata=_metadata.decode(raw).metadata)  # no node needs it yet
+        references = list(pod_references(pod.spec.to_dict(), pod.name))
         return cls(
             metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # not read here
             raw=_without_managed_fields(raw),
             essence=_pod_fields_for_nodes(pod),
             node_name=pod.spec.node_name,
-            config_maps=_keys(pod, config_map_names(pod)),
-            secrets=_keys(pod, secret_names(pod)),
-            claims=_keys(pod, claim_names(pod)),
+            config_maps=_keys(pod, references, "ConfigMap"),
+            secrets=_keys(pod, references, "Secret"),
+            claims=_keys(pod, references, "PersistentVolumeClaim"),
             finished=pod.finished,
             account=pod.spec.service_account_name or "default",
             peer=None if pod.spec.host_network or pod.finished else _peer(pod),
         )
 
 
-def _keys(pod: Pod, names: set[str]) -> tuple[str, ...]:
+def _keys(pod: Pod, references: list[Reference], kind: str) -> tuple[str, ...]:
     """The keys of objects in a pod's namespace. Thousands of pods name the same few, and share one string for each."""
+    names = {reference.name for reference in references if reference.kind == kind and reference.name}
     return tuple(sys.intern(f"{pod.namespace}/{name}") for name in sorted(names)) if names else ()
 
 

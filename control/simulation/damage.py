@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from control import registry
 from control.store.interface import KeyValue
+from steersman_common.references import pod_references
 
 Document = dict[str, Any]
 IsReadable = Callable[[str, str, str], bool]  # by the kind's prefix in the store, a namespace and a name
@@ -25,7 +26,6 @@ VOLUMES: Final = "/core/persistentvolumes/"
 GATEWAY_API: Final = "/gateway.networking.k8s.io/"
 ROUTES: Final = tuple(f"{GATEWAY_API}{protocol}routes/" for protocol in ("http", "grpc", "tls", "tcp", "udp"))
 NAMED_IN_SPEC: Final = {
-    "serviceAccountName": "/core/serviceaccounts/",
     "priorityClassName": "/scheduling.k8s.io/priorityclasses/",
     "runtimeClassName": "/node.k8s.io/runtimeclasses/",
 }
@@ -33,7 +33,7 @@ NOUNS: Final = {
     SECRETS: "Secret",
     CONFIG_MAPS: "ConfigMap",
     CLAIMS: "claim",
-    NAMED_IN_SPEC["serviceAccountName"]: "ServiceAccount",
+    "/core/serviceaccounts/": "ServiceAccount",
     NAMED_IN_SPEC["priorityClassName"]: "PriorityClass",
     NAMED_IN_SPEC["runtimeClassName"]: "RuntimeClass",
 }
@@ -144,20 +144,9 @@ def _pod_specs(state: Snapshot, namespace: str) -> Iterator[tuple[str, Document]
 
 
 def _needs(spec: Document) -> Iterator[_Need]:
-    for container in (*spec.get("initContainers", ()), *spec["containers"]):
-        sources = [*container.get("envFrom", ()), *(one.get("valueFrom") or {} for one in container.get("env", ()))]
-        for field, source in (item for one in sources for item in one.items()):
-            if field.startswith(("secret", "configMap")) and not source.get("optional"):
-                prefix = SECRETS if field.startswith("secret") else CONFIG_MAPS
-                yield _Need(prefix, source.get("name", ""), source.get("key", ""), in_environment=True)
-    for volume in spec.get("volumes", ()):
-        if "persistentVolumeClaim" in volume:
-            yield _Need(CLAIMS, volume["persistentVolumeClaim"]["claimName"])
-        for holder in (volume, *(volume.get("projected") or {}).get("sources", ())):
-            for field, prefix in (("secret", SECRETS), ("configMap", CONFIG_MAPS)):
-                if (source := holder.get(field)) is not None and not source.get("optional"):
-                    name = source.get("secretName") or source.get("name", "")
-                    yield from (_Need(prefix, name, item["key"]) for item in source.get("items") or ({"key": ""},))
+    for use in pod_references({**spec, "ephemeralContainers": ()}):  # ephemeral containers never restart
+        if not use.optional:
+            yield _Need(f"/core/{use.resource}/", use.name, use.key, use.in_environment)
     for field, prefix in NAMED_IN_SPEC.items():
         if spec.get(field):
             yield _Need(prefix, spec[field])

@@ -24,6 +24,7 @@ from control.api.authorization.default_roles import NODE_RULES
 from control.api.authorization.rules import allows
 from control.store.interface import Store
 from steersman_common.images import namespaces
+from steersman_common.references import driver_secrets, pod_references
 
 PODS, NODES = "/core/pods/", "/core/nodes/"
 CLAIMS, VOLUMES = "/core/persistentvolumeclaims/", "/core/persistentvolumes/"
@@ -182,8 +183,9 @@ class NodeAuthorizer:
             if kv is None:
                 continue
             spec = msgspec.json.decode(kv.value).get("spec", {})
-            for secret_ref in _secret_refs(spec):
-                if secret_ref.get("name") == name and secret_ref.get("namespace", claim_namespace) == namespace:
+            for source in spec.values():
+                secrets = driver_secrets(source) if isinstance(source, dict) else ()
+                if any((scope or claim_namespace, secret) == (namespace, name) for scope, secret in secrets):
                     return True
         return False
 
@@ -196,59 +198,8 @@ def references(pod: Mapping[str, Any]) -> Iterator[Reference]:
     metadata, spec = pod.get("metadata", {}), pod.get("spec", {})
     if MIRROR in metadata.get("annotations", {}):
         return
-    if account := spec.get("serviceAccountName"):
-        yield "serviceaccounts", account
-    for secret in spec.get("imagePullSecrets", ()):
-        yield "secrets", secret.get("name", "")
-    for kind in ("initContainers", "containers", "ephemeralContainers"):
-        for container in spec.get(kind, ()):
-            yield from _environment_references(container)
-    for volume in spec.get("volumes", ()):
-        yield from _volume_references(volume, metadata.get("name", ""))
-
-
-def _environment_references(container: Mapping[str, Any]) -> Iterator[Reference]:
-    for source in container.get("envFrom", ()):
-        if "secretRef" in source:
-            yield "secrets", source["secretRef"].get("name", "")
-        if "configMapRef" in source:
-            yield "configmaps", source["configMapRef"].get("name", "")
-    for variable in container.get("env", ()):
-        value = variable.get("valueFrom") or {}
-        if "secretKeyRef" in value:
-            yield "secrets", value["secretKeyRef"].get("name", "")
-        if "configMapKeyRef" in value:
-            yield "configmaps", value["configMapKeyRef"].get("name", "")
-
-
-def _volume_references(volume: Mapping[str, Any], pod: str) -> Iterator[Reference]:
-    if "secret" in volume:
-        yield "secrets", volume["secret"].get("secretName", "")
-    if "configMap" in volume:
-        yield "configmaps", volume["configMap"].get("name", "")
-    if "persistentVolumeClaim" in volume:
-        yield "persistentvolumeclaims", volume["persistentVolumeClaim"].get("claimName", "")
-    if "ephemeral" in volume:
-        yield "persistentvolumeclaims", f"{pod}-{volume.get('name', '')}"
-    for source in (volume.get("projected") or {}).get("sources", ()):
-        if "secret" in source:
-            yield "secrets", source["secret"].get("name", "")
-        if "configMap" in source:
-            yield "configmaps", source["configMap"].get("name", "")
-    for secret_ref in _secret_refs({key: value for key, value in volume.items() if key not in ("secret", "projected")}):
-        yield "secrets", secret_ref.get("name", "")
-
-
-def _secret_refs(source: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
-    """Yield the Secrets passed to a volume's driver: every `…SecretRef`, and azureFile's `secretName`."""
-    for driver in source.values():
-        if not isinstance(driver, dict):
-            continue
-        if name := driver.get("secretName"):
-            yield {"name": name, **({"namespace": namespace} if (namespace := driver.get("secretNamespace")) else {})}
-        for key, value in driver.items():
-            if key.lower().endswith("secretref") and isinstance(value, dict):
-                yield value
+    for reference in pod_references(spec, metadata.get("name", "")):
+        yield reference.resource, reference.name
 
 
 # --- objects named after the node ---

@@ -207,7 +207,7 @@ def _secret_newline(failure: Failure) -> Clue | None:
         return None
     for use in configuration.uses(failure.pod, failure.container):
         secret = failure.view.get("Secret", failure.pod.namespace, use.name) if use.kind == "Secret" else None
-        for key, encoded in configuration.entries(secret or {}).items() if not use.mounted else ():
+        for key, encoded in configuration.entries(secret or {}).items() if use.in_environment else ():
             value = base64.b64decode(encoded)
             if use.key in ("", key) and value.endswith(b"\n") and value.count(b"\n") == 1:
                 return Clue(

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -18,16 +18,7 @@ from control.store.history import PastWrite
 from steersman.clock import parse_time
 from steersman.types import Pod
 from steersman.types.core import Container, Volume
-
-
-class Use(NamedTuple):
-    """A container's use of a ConfigMap or Secret that is read only at its start. An empty key stands for all keys."""
-
-    kind: str
-    name: str
-    key: str
-    optional: bool
-    mounted: bool = False
+from steersman_common.references import Reference, environment_references
 
 
 def outdated(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
@@ -43,23 +34,16 @@ def outdated(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
                 yield explanation
 
 
-def uses(pod: Pod, container: Container) -> Iterator[Use]:
+def uses(pod: Pod, container: Container) -> Iterator[Reference]:
     """The configuration that a container reads once."""
-    for source in container.env_from:
-        for kind, reference in (("ConfigMap", source.config_map_ref), ("Secret", source.secret_ref)):
-            if reference is not None:
-                yield Use(kind, reference.name, "", reference.optional)
-    for value_from in filter(None, (variable.value_from for variable in container.env)):
-        for kind, selector in (("ConfigMap", value_from.config_map_key_ref), ("Secret", value_from.secret_key_ref)):
-            if selector is not None:
-                yield Use(kind, selector.name, selector.key, selector.optional)
+    yield from environment_references(container.to_dict())
     volumes = {volume.name: volume for volume in pod.spec.volumes}
     for mount in container.volume_mounts:
         if mount.sub_path and mount.name in volumes and (use := mounted_file(volumes[mount.name], mount.sub_path)):
             yield use
 
 
-def mounted_file(volume: Volume, path: str) -> Use | None:
+def mounted_file(volume: Volume, path: str) -> Reference | None:
     """The key behind a path in a ConfigMap or Secret volume. None for other volumes."""
     if volume.config_map is not None:
         kind, name = "ConfigMap", volume.config_map.name
@@ -70,7 +54,7 @@ def mounted_file(volume: Volume, path: str) -> Use | None:
     source = volume.config_map or volume.secret
     assert source is not None
     key = next((item.key for item in source.items if item.path == path), path)
-    return Use(kind, name, key, source.optional, mounted=True)
+    return Reference(kind, name, key, source.optional)
 
 
 def entries(document: dict[str, Any]) -> dict[str, str]:
@@ -79,7 +63,7 @@ def entries(document: dict[str, Any]) -> dict[str, str]:
 
 
 def _changed(
-    view: View, pod: Pod, container: Container, use: Use, started: dt.datetime, place: str
+    view: View, pod: Pod, container: Container, use: Reference, started: dt.datetime, place: str
 ) -> Explanation | None:
     resource = view.resource(use.kind)
     assert resource is not None
@@ -102,7 +86,9 @@ def _changed(
     keys = sorted(key for key in before.keys() | after.keys() if before.get(key) != after.get(key))
     if not keys:
         return None
-    rule = "subPath mounts are never updated" if use.mounted else "environment variables are set only at the start"
+    rule = (
+        "environment variables are set only at the start" if use.in_environment else "subPath mounts are never updated"
+    )
     return Explanation(
         grade=Grade.WRONG,
         state="runs with outdated configuration",

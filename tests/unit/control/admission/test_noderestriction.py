@@ -96,6 +96,7 @@ def test_a_node_writes_what_is_its_own(request_: Request) -> None:
         (write_of("Pod", CREATE, mirror({"blockOwnerDeletion": True})), "blockOwnerDeletion"),
         (write_of("Pod", CREATE, mirror(serviceAccountName="a")), "reference a service account"),
         (write_of("Pod", CREATE, mirror(volumes=[{"name": "v", "secret": {"secretName": "s"}}])), "reference secrets"),
+        (write_of("Pod", CREATE, mirror(volumes=[{"name": "v", "azureFile": {"secretName": "s"}}])), "reference secrets"),
         (write_of("Pod", CREATE, mirror(volumes=[{"name": "v", "configMap": {"name": "s"}}])), "reference configmaps"),
         (write_of("Node", UPDATE, node("n2"), node("n2")), 'not allowed to modify node "n2"'),
         (write_of("Node", DELETE, node()), "not allowed to delete itself"),

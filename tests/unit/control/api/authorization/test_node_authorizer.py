@@ -110,3 +110,17 @@ def test_every_way_to_name_an_object_counts(spec, named):
     assert set(references({"metadata": {"name": "p"}, "spec": spec})) == named
     mirror = {"name": "p", "annotations": {"kubernetes.io/config.mirror": "x"}}
     assert set(references({"metadata": mirror, "spec": spec})) == set()
+
+
+async def test_a_node_cannot_read_the_secrets_of_a_csi_controller(api):
+    allowed = {"nodeStage": True, "nodePublish": True, "controllerPublish": False, "controllerExpand": False}
+    csi = {f"{call}SecretRef": {"name": call.lower(), "namespace": "default"} for call in allowed}
+    size = {"storage": "1Gi"}
+    for kind, spec in (
+        ("PersistentVolume", {"capacity": size, "csi": {"driver": "example.com", "volumeHandle": "h", **csi}}),
+        ("PersistentVolumeClaim", {"resources": {"requests": size}, "volumeName": "data"}),
+    ):
+        spec["accessModes"] = ["ReadWriteOnce"]
+        await api.client.create({"apiVersion": "v1", "kind": kind, "metadata": {"name": "data"}, "spec": spec})
+    await _pod(api, "mine", "n1", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+    assert {call: why(api, "get", "secrets", call.lower()) is None for call in allowed} == allowed
