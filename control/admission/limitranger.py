@@ -11,8 +11,8 @@ from decimal import Decimal
 from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, Request, View
-from control.registry.kinds.pods.amounts import Amounts, format_quantity, of_pod, parsed
 from steersman.errors import ApiError
+from steersman_common.podresources import Amounts, format_quantity, from_spec, parsed, total_limits, total_requests
 
 ANNOTATION: Final = "kubernetes.io/limit-ranger"
 
@@ -81,7 +81,7 @@ def _refusals(limit: Mapping[str, Any], document: Mapping[str, Any], *, pods: bo
             resources = container.get("resources", {})
             yield from _bounds(limit, kind, parsed(resources.get("requests", {})), parsed(resources.get("limits", {})))
     elif kind == "Pod":
-        yield from _bounds(limit, kind, of_pod(spec, "requests"), of_pod(spec, "limits"))
+        yield from _bounds(limit, kind, total_requests(from_spec(spec)), total_limits(from_spec(spec)))
 
 
 def _bounds(

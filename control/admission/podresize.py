@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from control.admission.chain import UPDATE, Request, View
-from control.registry.kinds.pods.amounts import of_pod
 from steersman import quantity
 from steersman.errors import ApiError, Cause
+from steersman_common.podresources import as_integers, from_spec, total_requests
 
 
 def validate(request: Request, view: View) -> ApiError | None:
@@ -17,10 +17,10 @@ def validate(request: Request, view: View) -> ApiError | None:
     node = view.find("Node", "", spec["nodeName"])
     if node is None:
         return request.forbidden(f'node "{spec["nodeName"]}" not found')
-    requests, allocatable = of_pod(spec, "requests"), node.get("status", {}).get("allocatable", {})
+    requests, allocatable = as_integers(total_requests(from_spec(spec))), node.get("status", {}).get("allocatable", {})
     shortages = []
     for resource in ("cpu", "memory"):
-        requested = quantity.amount(resource, f"{requests.get(resource, 0):f}")
+        requested = requests.get(resource, 0)
         available = quantity.amount(resource, allocatable.get(resource, "0"))
         if requested > available:
             shortages.append(f"{resource}, requested: {requested}, allocatable: {available}")

@@ -15,11 +15,11 @@ from typing import Any, Final
 
 from control.registry import Document, Resource
 from control.registry.kinds.persistentvolumes import class_of
-from control.registry.kinds.pods.amounts import Amounts, format_quantity, of_pod
-from control.registry.kinds.pods.lifecycle import FINISHED, qos_class
+from control.registry.kinds.pods.lifecycle import FINISHED
 from control.registry.kinds.quotas import COMPUTE, STORAGE, STORAGE_CLASS_SUFFIX
 from steersman import quantity
 from steersman.errors import ApiError, forbidden
+from steersman_common.podresources import Amounts, format_quantity, from_spec, qos_class, total_limits, total_requests
 
 Objects = Callable[[Resource, str], Sequence[Mapping[str, Any]]]  # of a kind, in a namespace
 LEGACY: Final = frozenset(
@@ -63,11 +63,11 @@ def _is_over(pod: Mapping[str, Any]) -> bool:
 
 def _pod_usage(spec: Mapping[str, Any]) -> Amounts:
     counted: Amounts = {}
-    for name, amount in of_pod(spec, "requests").items():
+    for name, amount in total_requests(from_spec(spec)).items():
         counted[f"requests.{name}"] = amount
         if name in COMPUTE or name.startswith("hugepages-"):
             counted[name] = amount
-    for name, amount in of_pod(spec, "limits").items():
+    for name, amount in total_limits(from_spec(spec)).items():
         counted[f"limits.{name}"] = amount
     return counted
 
@@ -144,9 +144,9 @@ def _in_scope(
         case "NotTerminating":
             return bool(spec.get("activeDeadlineSeconds", -1) < 0)
         case "BestEffort":
-            return qos_class(spec) == "BestEffort"
+            return qos_class(from_spec(spec)) == "BestEffort"
         case "NotBestEffort":
-            return qos_class(spec) != "BestEffort"
+            return qos_class(from_spec(spec)) != "BestEffort"
         case "PriorityClass":
             return _selected(spec.get("priorityClassName", ""), operator, values)
         case "CrossNamespacePodAffinity":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
@@ -10,13 +10,12 @@ from typing import Any
 import msgspec
 
 from control.views import Container, Pod
-from steersman import quantity
 from steersman.selectors import NOTHING, Selector, from_label_selector
-from steersman.types.core import IntOrString, NodeSelector, PreferredSchedulingTerm, Toleration
+from steersman.types.core import NodeSelector, PreferredSchedulingTerm, Toleration
 from steersman.types.meta import LabelSelector
+from steersman_common.podresources import as_integers, reserved_requests
 
-DEFAULT_CPU = 100  # millicores that a container without a request counts for in scores (Kubernetes' figure)
-DEFAULT_MEMORY = 200 << 20  # bytes, likewise
+_SCORE_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}  # what a missing request counts as in scores, as in Kubernetes
 PODS = "pods"
 
 # What a required affinity of a placed pod weighs when another one is rated (Kubernetes' hardPodAffinityWeight).
@@ -126,7 +125,7 @@ def pod_info(pod: Pod) -> PodInfo:
     required_near = _terms(near, pod.namespace)
     preferred_pods = (*_preferred(near, pod.namespace, 1), *_preferred(far, pod.namespace, -1))
     requests = pod_requests(pod)
-    cpu, memory = _score_requests(pod)
+    scored = as_integers(reserved_requests(pod, _SCORE_DEFAULTS))
     controller = pod.metadata.controller
     sidecars = [one for one in spec.init_containers if one.restart_policy == "Always"]
     signature = msgspec.msgpack.encode(
@@ -147,8 +146,8 @@ def pod_info(pod: Pod) -> PodInfo:
         node_name=spec.node_name,
         deleting=pod.deleting,
         requests=requests,
-        nonzero_cpu=cpu,
-        nonzero_memory=memory,
+        nonzero_cpu=scored.get("cpu", 0),
+        nonzero_memory=scored.get("memory", 0),
         ports=_host_ports((*spec.containers, *sidecars)) or NO_PORTS,
         node_selector=spec.node_selector,
         required_nodes=nodes.required_during_scheduling_ignored_during_execution if nodes is not None else None,
@@ -172,89 +171,8 @@ def _shared(signature: bytes) -> bytes:
 
 
 def pod_requests(pod: Pod) -> dict[str, int]:
-    """What the pod occupies of its node, overhead included.
-
-    While it is resized, that is the maximum of what it requests, was allocated and has; an infeasible request doesn't
-    count (KEP-1287).
-    """
-    total = _together(pod, _amounts)
-    statuses = {one.name: one for one in (*pod.status.init_container_statuses, *pod.status.container_statuses)}
-
-    def promised(container: Container) -> dict[str, int]:
-        status = statuses.get(container.name)
-        if status is None or status.allocated_resources is None:
-            return _amounts(container)
-        return _parsed(status.allocated_resources)
-
-    def had(container: Container) -> dict[str, int]:
-        status = statuses.get(container.name)
-        if status is None or status.resources is None or not status.resources.requests:
-            return promised(container)
-        return _parsed(status.resources.requests)
-
-    pending = pod.condition("PodResizePending")
-    infeasible = pending is not None and pending.reason == "Infeasible"
-    containers = (*pod.spec.init_containers, *pod.spec.containers) if statuses else ()
-    if any(not _amounts(one) == promised(one) == had(one) for one in containers):
-        if infeasible:
-            total = {}
-        for amounts in (_together(pod, promised), _together(pod, had)):
-            for name, amount in amounts.items():
-                total[name] = max(total.get(name, 0), amount)
-    total |= _parsed(pod.spec.resources.requests)  # of the pod as one: counts before its containers' (KEP-2837)
-    for name, text in pod.spec.overhead.items():
-        total[name] = total.get(name, 0) + quantity.amount(name, text)
-    if pod.spec.resources.requests and pod.status.resources is not None:
-        for name, applied in _parsed(pod.status.resources.requests).items():
-            if name in pod.spec.resources.requests:
-                total[name] = applied if infeasible else max(total[name], applied)
-    total[PODS] = 1
-    return total
-
-
-def _together(pod: Pod, amounts: Callable[[Container], Mapping[str, int]]) -> dict[str, int]:
-    """Containers and sidecars together, or the largest init step (KEP-753)."""
-    running: dict[str, int] = {}
-    for container in pod.spec.containers:
-        _add(running, amounts(container))
-    sidecars: dict[str, int] = {}
-    peak: dict[str, int] = {}
-    for container in pod.spec.init_containers:
-        need = amounts(container)
-        if container.restart_policy == "Always":
-            _add(sidecars, need)
-            _add(running, need)
-            need = sidecars
-        else:
-            need = {name: need.get(name, 0) + sidecars.get(name, 0) for name in {*need, *sidecars}}
-        for name, amount in need.items():
-            peak[name] = max(peak.get(name, 0), amount)
-    return {name: max(running.get(name, 0), peak.get(name, 0)) for name in {*running, *peak}}
-
-
-def _amounts(container: Container) -> dict[str, int]:
-    requests = dict(container.resources.limits)  # a limit without a request is the request
-    requests.update(container.resources.requests)
-    return _parsed(requests)
-
-
-def _parsed(amounts: Mapping[str, IntOrString]) -> dict[str, int]:
-    return {name: quantity.amount(name, text) for name, text in amounts.items()}
-
-
-def _add(total: dict[str, int], more: Mapping[str, int]) -> None:
-    for name, amount in more.items():
-        total[name] = total.get(name, 0) + amount
-
-
-def _score_requests(pod: Pod) -> tuple[int, int]:
-    cpu = memory = 0
-    for container in pod.spec.containers:
-        need = _amounts(container)
-        cpu += need.get("cpu") or DEFAULT_CPU
-        memory += need.get("memory") or DEFAULT_MEMORY
-    whole = _parsed(pod.spec.resources.requests)
-    return whole.get("cpu") or cpu, whole.get("memory") or memory
+    """Return the resources that the pod occupies on its node."""
+    return as_integers(reserved_requests(pod)) | {PODS: 1}
 
 
 def _host_ports(containers: Iterable[Container]) -> frozenset[HostPort]:

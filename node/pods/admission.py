@@ -7,9 +7,9 @@ from node.pods import hostports
 from node.pods.allocations import Allocations
 from node.pods.host import PodHost
 from node.pods.spec import security
-from node.podspec.resources import qos_class
 from node.runtime.interface import Security
 from steersman.types.core import Pod
+from steersman_common.podresources import qos_class
 
 CRITICAL_PRIORITY = 2_000_000_000  # of system-cluster-critical
 MEMORY_TAINT = "node.kubernetes.io/memory-pressure"

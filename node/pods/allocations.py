@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from node.podspec.resources import GUARANTEED, pod_requests, qos_class
+from node.podspec.resources import pod_requests
 from steersman import quantity
 from steersman.types.core import Pod
+from steersman_common.podresources import GUARANTEED, qos_class
 
 DEFERRED, INFEASIBLE = "Deferred", "Infeasible"
 

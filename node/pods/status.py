@@ -14,10 +14,11 @@ from typing import Any
 from node.devices.allocation import resources_status
 from node.pods.amounts import applied_pod
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
-from node.podspec.resources import pod_totals, qos_class
+from node.podspec.resources import pod_totals
 from steersman.types.core import Container, Pod, VolumeMount
 from steersman_common.containeroptions import HEALTHY
 from steersman_common.images import namespaces
+from steersman_common.podresources import qos_class
 
 READY_TO_START = "PodReadyToStartContainers"
 INITIALIZED, READY, CONTAINERS_READY = "Initialized", "Ready", "ContainersReady"

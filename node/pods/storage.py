@@ -16,13 +16,19 @@ from node.runtime import interface as rt
 from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman.types.core import Pod, Volume
+from steersman_common.podresources import as_integers, sidecars, total_limits
 
 RESOURCE = "ephemeral-storage"
 
 
 def limited(pod: Pod) -> bool:
     """Whether a pod's disk usage has to be monitored."""
-    return any(map(_limit, pod.spec.volumes)) or any(effective_limit(one, RESOURCE) for one in pod.spec.containers)
+    return any(map(_limit, pod.spec.volumes)) or bool(_container_limits(pod))
+
+
+def _container_limits(pod: Pod) -> dict[str, str | int]:
+    containers = (*pod.spec.containers, *sidecars(pod))
+    return {c.name: c.resources.limits[RESOURCE] for c in containers if effective_limit(c, RESOURCE)}
 
 
 def _limit(volume: Volume) -> int:
@@ -37,9 +43,10 @@ def exceeded(pod: Pod, containers: Mapping[str, int], volumes: Mapping[str, int]
         if 0 < _limit(volume) < volumes.get(volume.name, 0):
             assert volume.empty_dir is not None
             return f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{volume.empty_dir.size_limit}".'
-    limits = {one.name: one.resources.limits[RESOURCE] for one in pod.spec.containers if effective_limit(one, RESOURCE)}
-    total = sum(map(quantity.units, limits.values()))
-    if 0 < total < sum(containers.values()) + sum(volumes.values()):
+    limits, total = _container_limits(pod), as_integers(total_limits(pod)).get(RESOURCE, 0)
+    # Unlike in the kubelet, the limit of an injected sidecar does not become the limit of an unlimited application.
+    has_total = any(container.name in limits for container in pod.spec.containers)
+    if has_total and 0 < total < sum(containers.values()) + sum(volumes.values()):
         return f"Pod ephemeral local storage usage exceeds the total limit of containers {quantity.render(RESOURCE, total)}."
     for name, text in limits.items():
         if containers.get(name, 0) > quantity.units(text):
@@ -50,7 +57,7 @@ def exceeded(pod: Pod, containers: Mapping[str, int], volumes: Mapping[str, int]
 async def excess(host: PodHost, pod: Pod) -> str:
     """Measure a pod, and say which limit it is over. What cannot be measured at the moment counts as zero."""
     layers = {}
-    if any(effective_limit(one, RESOURCE) for one in pod.spec.containers):
+    if _container_limits(pod):
         for container in await host.runtime.containers():
             if container.key.pod_uid == pod.uid:
                 try:

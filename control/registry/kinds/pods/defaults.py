@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
-from control.registry.kinds.pods.amounts import format_quantity, of_containers
+from steersman_common.podresources import format_quantity, from_spec, requests_of, sum_containers
 
 Dict = dict[str, Any]
 
@@ -83,7 +83,7 @@ def _default_requests(spec: Dict) -> None:
     """Let a pod that is limited as a whole request what its containers do together, else as much as the limit (KEP-2837)."""
     whole = spec["resources"]
     found = {}
-    for name, amount in of_containers(spec, "requests").items():
+    for name, amount in sum_containers(from_spec(spec), requests_of).items():
         written = (one.get("resources", {}).get("requests", {}).get(name) for one in containers(spec))
         found[name] = format_quantity(amount, next(filter(None, written), ""))
     requests = {name: amount for name, amount in {**whole["limits"], **found}.items() if _is_shared(name)}

@@ -12,39 +12,16 @@ from typing import Any
 from control.registry.context import Context
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
-from steersman import quantity
 from steersman.errors import ApiError, Cause, conflict, invalid
+from steersman_common.podresources import from_spec, qos_class
 
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
 APPARMOR = "container.apparmor.security.beta.kubernetes.io/"  # and a container's name: an annotation with its profile
-QOS_RESOURCES = ("cpu", "memory")  # what decides the class
-
-
-def qos_class(spec: Mapping[str, Any]) -> str:
-    """The quality-of-service class: how the node treats the pod when it runs out of something.
-
-    Guaranteed: every container limits cpu and memory and requests as much. BestEffort: no container names either.
-    Burstable: the rest. What the pod says as a whole counts in place of what its containers say.
-    """
-    named, guaranteed = False, True
-    for holder in (
-        [spec] if spec.get("resources") else [one for kind in CONTAINER_LISTS[:2] for one in spec.get(kind, ())]
-    ):
-        resources = holder.get("resources", {})
-        limits, requests = resources.get("limits", {}), resources.get("requests", {})
-        for resource in QOS_RESOURCES:
-            limit, request = (quantity.parse(amounts.get(resource, "0")) for amounts in (limits, requests))
-            named = named or limit > 0 or request > 0
-            if limit == 0 or (resource in requests and request != limit):
-                guaranteed = False
-    if not named:
-        return "BestEffort"
-    return "Guaranteed" if guaranteed else "Burstable"
 
 
 def initial_status(document: Mapping[str, Any]) -> dict[str, Any]:
     """The status of a pod that was just made."""
-    status: dict[str, Any] = {"phase": "Pending", "qosClass": qos_class(document["spec"])}
+    status: dict[str, Any] = {"phase": "Pending", "qosClass": qos_class(from_spec(document["spec"]))}
     if document["spec"].get("schedulingGates"):
         status["conditions"] = [
             {

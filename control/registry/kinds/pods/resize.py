@@ -11,9 +11,10 @@ from typing import Any
 
 from control.registry.codec import copy
 from control.registry.fielderrors import ErrorList, at
-from control.registry.kinds.pods.lifecycle import FINISHED, qos_class
+from control.registry.kinds.pods.lifecycle import FINISHED
 from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
+from steersman_common.podresources import from_spec, qos_class
 
 RESIZABLE = ("cpu", "memory")
 LISTS = ("containers", "initContainers")
@@ -65,11 +66,11 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     if same != given:
         changed = sorted(name for name in {*same, *given} if same.get(name) != given.get(name))
         errors.forbidden("spec", f"only cpu and memory resources are mutable by a resize, not {', '.join(changed)}")
-    elif qos_class(requested) != qos_class(given):
+    elif (new_class := qos_class(from_spec(requested))) != (old_class := qos_class(from_spec(given))):
         errors.invalid(
             "spec",
-            qos_class(requested),
-            f"Pod QOS Class may not change as a result of resizing: it is {qos_class(given)}",
+            new_class,
+            f"Pod QOS Class may not change as a result of resizing: it is {old_class}",
         )
 
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
-from control.registry.kinds.pods.amounts import format_quantity, of_containers
 from steersman import quantity
+from steersman_common.podresources import format_quantity, from_spec, limits_of, requests_of, sum_containers
 
 STANDARD: Final = ("cpu", "memory", "ephemeral-storage")
 HUGE_PAGES: Final = "hugepages-"
@@ -45,10 +45,10 @@ def validate_resources(
 def validate_pod_level(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     """Check that a pod's own requests and limits cover those of its containers. `path` is that of the spec."""
     pod_level, path = spec.get("resources", {}), f"{path}.resources"
-    for kind in ("requests", "limits"):
+    for kind, quantities_of in (("requests", requests_of), ("limits", limits_of)):
         if not pod_level.get(kind):
             continue
-        for name, total in of_containers(spec, kind).items():
+        for name, total in sum_containers(from_spec(spec), quantities_of).items():
             amount = pod_level[kind].get(name)
             is_summed = kind == "requests" or name.startswith(HUGE_PAGES)
             if is_summed and amount is not None and total > quantity.parse(amount):

@@ -9,8 +9,8 @@ import pytest
 
 from control.admission import resourcequota
 from control.registry import REGISTRY
-from control.registry.kinds.pods.amounts import of_pod
 from steersman.errors import ApiError
+from steersman_common.podresources import from_spec, total_requests
 
 PODS, SERVICES, CLAIMS = (REGISTRY.find(kind=kind) for kind in ("Pod", "Service", "PersistentVolumeClaim"))
 
@@ -49,7 +49,7 @@ def test_a_pod_counts_what_its_containers_ask_for_at_once() -> None:
         "initContainers": [one("100m", restartPolicy="Always"), one("3")],
         "overhead": {"cpu": "10m"},
     }
-    assert of_pod(spec, "requests") == {"cpu": Decimal("3.11")}
+    assert total_requests(from_spec(spec)) == {"cpu": Decimal("3.11")}
     assert resourcequota.usage(PODS, {"spec": spec})["requests.cpu"] == Decimal("3.11")
 
 

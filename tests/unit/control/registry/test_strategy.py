@@ -21,8 +21,8 @@ from control.registry import (
     should_delete_during_update,
     to_scale,
 )
-from control.registry.kinds.pods.lifecycle import qos_class
 from steersman.errors import ApiError
+from steersman_common.podresources import from_spec, qos_class
 
 PODS = REGISTRY.find(kind="Pod")
 
@@ -280,7 +280,10 @@ def test_scale_is_a_view_of_one_number(client: Any, deployment: Any, config_map:
     ],
 )
 def test_the_class_follows_from_requests_and_limits(resources: Any, expected: str) -> None:
-    assert qos_class({"containers": [{"name": str(i), "resources": r} for i, r in enumerate(resources)]}) == expected
+    assert (
+        qos_class(from_spec({"containers": [{"name": str(i), "resources": r} for i, r in enumerate(resources)]}))
+        == expected
+    )
 
 
 def test_a_finished_pod_stays_finished(client: Any, pod: Any) -> None:

@@ -10,13 +10,14 @@ from node.nodestatus import HostFacts, NodeStatus, Observer
 from node.pods.backoff import crashes_after, restart_delay, restarts, retry_delay
 from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from node.pods.status import phase, pod_status
-from node.podspec.resources import pod_requests, pod_resources, qos_class, resources
+from node.podspec.resources import pod_requests, pod_resources, resources
 from node.pressure.settings import PressureSettings
 from node.registration import Registration
 from node.runtime.interface import ContainerKey
 from node.streams import RefusedError, log_attempt
 from steersman.types import Pod
 from steersman.types.core import Container
+from steersman_common.podresources import qos_class
 
 NOW = "2026-01-01T00:00:00Z"
 

@@ -63,3 +63,19 @@ async def test_a_container_over_its_limit_is_evicted(node, pod):
     status = worker.status()
     assert (status["phase"], status["reason"]) == ("Failed", "Evicted")
     assert status["message"] == "Pod ephemeral local storage usage exceeds the total limit of containers 1Ki."
+
+
+@pytest.mark.parametrize(
+    ("app", "usage", "why"),
+    [
+        (LIMITED, {"app": 1000, "sidecar": 1000}, ""),
+        (LIMITED, {"sidecar": 1025}, 'Container sidecar exceeded its local ephemeral storage limit "1Ki".'),
+        ({}, {"sidecar": 1025}, 'Container sidecar exceeded its local ephemeral storage limit "1Ki".'),
+        ({}, {"app": 5000, "sidecar": 1000}, ""),
+    ],
+)
+def test_a_sidecar_has_its_own_limit(pod, app, usage, why):
+    sidecar = {"name": "sidecar", "restartPolicy": "Always", **LIMITED}
+    with_sidecar = Pod.from_dict(pod(containers=[{"name": "app", **app}], initContainers=[sidecar]))
+    assert storage.limited(with_sidecar)
+    assert storage.exceeded(with_sidecar, usage, {}) == why

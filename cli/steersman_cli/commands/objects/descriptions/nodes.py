@@ -6,8 +6,10 @@ import datetime as dt
 
 from steersman import quantity
 from steersman.manifests import Document
+from steersman.types import Pod
 from steersman_cli.commands.objects.descriptions.page import Page, age_of, condition_lines, label_lines, long_time
 from steersman_cli.framework.output import aligned
+from steersman_common.podresources import as_integers, reserved_requests, total_limits
 
 
 def describe_node(page: Page, document: Document, pods: list[Document], now: dt.datetime) -> None:
@@ -46,11 +48,12 @@ def describe_node(page: Page, document: Document, pods: list[Document], now: dt.
     rows.append(["-" * len(title) for title in rows[0]])
     totals = {("cpu", "requests"): 0, ("cpu", "limits"): 0, ("memory", "requests"): 0, ("memory", "limits"): 0}
     for pod in running:
-        cells = []
-        for slot in totals:
-            amount = _sum_of(pod, *slot)
-            totals[slot] += amount
-            cells.append(quantity.render(slot[0], amount))
+        view, cells = Pod.from_dict(pod), []
+        amounts = {"requests": as_integers(reserved_requests(view)), "limits": as_integers(total_limits(view))}
+        for resource, kind in totals:
+            amount = amounts[kind].get(resource, 0)
+            totals[resource, kind] += amount
+            cells.append(quantity.render(resource, amount))
         rows.append(
             [
                 pod["metadata"]["namespace"],
@@ -72,8 +75,3 @@ def describe_node(page: Page, document: Document, pods: list[Document], now: dt.
         table.append([resource, *cells])
     for line in aligned(table, 2):
         page.text(line, level=1)
-
-
-def _sum_of(pod: Document, resource: str, what: str) -> int:
-    amounts = (c.get("resources", {}).get(what, {}).get(resource) for c in pod["spec"].get("containers", ()))
-    return sum(quantity.amount(resource, amount) for amount in amounts if amount is not None)
