@@ -46,7 +46,7 @@ async def control_plane(nodes: int = 0) -> AsyncIterator[ControlPlane]:
     """API, controllers and scheduler, once they know so many nodes."""
     store, network = LocalStore(CLOCK), ClusterNetwork(cluster_cidr="10.0.0.0/8")
     context = ApiContext(store, Leadership("bench", alone=True), CLOCK, ENTROPY, network=network)
-    client = AsyncClient(LocalTransport(Handlers(context), identity.member("bench")), entropy=ENTROPY)
+    client = AsyncClient(LocalTransport(Handlers(context), identity.member("bench")), entropy=ENTROPY, lossless=False)
     for name in ("default", "kube-node-lease"):
         await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
     for number in range(nodes):

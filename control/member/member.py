@@ -194,7 +194,7 @@ class Member:
         )
         backups.export_last_backup(self.store, self.registry)
         self._backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)
-        self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy)
+        self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy, lossless=False)
         shown = self._pki.certificate, self._pki.key
         self._webhooks = WebhookClient(self.context, self._dial_pod, shown)
         self._aggregation = Aggregation(self.context, self._webhooks)

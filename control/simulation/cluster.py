@@ -93,7 +93,7 @@ class SimulatedCluster:
         self.handlers = Handlers(self.context)
         self.caller = identity.member(NAME)
         local = LocalTransport(self.handlers, self.caller)
-        self.client = AsyncClient(transport(local), entropy=self.entropy, actor=NAME)
+        self.client = AsyncClient(transport(local), entropy=self.entropy, actor=NAME, lossless=False)
         self.assumptions: dict[str, None] = {}
         webhooks = _AssumedWebhooks(self.context, self.assumptions)
         self.policies = PythonPolicies(self.context, WebhooksAndPolicies(self.context, webhooks))

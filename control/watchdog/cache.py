@@ -21,6 +21,9 @@ class GuardedCache(Cache[K]):
     An object that cannot be indexed is left out of the cache, as after any other failure of an index function.
     """
 
+    def _report_failure(self, error: Exception) -> None:
+        """Leave the waiters waiting. In a member, the task that runs a cache reports its error, and may restart it."""
+
     def _index_values(self, obj: K) -> list[tuple[str, tuple[str, ...]]]:
         if not self._functions:
             return []

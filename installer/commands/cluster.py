@@ -239,14 +239,14 @@ def _upgrade_all(
     session: Session, archive: Path | None, rollback: bool, ssh: list[str], timeout: float, output: str
 ) -> None:
     from installer import upgrade as steps
-    from steersman import Client
+    from steersman import Client, config
     from steersman_cli.machine.progress import timed
 
     if archive == Path("-") or not (archive or rollback):
         raise click.UsageError("--ssh needs the path of an ARCHIVE, or --rollback")
     if not any("{name}" in word or "{address}" in word for word in ssh):
         raise click.BadParameter("it must contain {name} or {address}", param_hint="--ssh")
-    with _reported(), Client.connect(session.cluster, path=session.config) as client:
+    with _reported(), Client.connect(session.cluster, path=session.config or config.default_path()) as client:
         results = steps.over_ssh(steps.hosts_in_order(client, rollback=rollback), ssh, archive, timeout, timed())
     if output == "json":
         print_json({"hosts": results})

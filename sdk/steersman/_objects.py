@@ -16,7 +16,7 @@ Typed = KubeObject | Resource
 T = TypeVar("T")
 
 
-def decode(kind: type[Typed] | str, json: bytes, lossless: bool) -> Any:
+def decode(kind: type[Any] | str, json: bytes, lossless: bool) -> Any:
     """Decode an object. With `lossless`, a view keeps the JSON, so that it can be written back whole."""
     if isinstance(kind, str):
         return msgspec.json.decode(json)

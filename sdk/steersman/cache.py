@@ -14,14 +14,17 @@ import asyncio
 import builtins
 import logging
 from collections.abc import Callable, Iterable, Mapping
-from typing import Generic, TypeVar
+from typing import Generic, Self, TypeVar
 
-from steersman.client import RESUME_BACKOFF_S, AsyncClient
+from steersman._client.watches import RESUME_BACKOFF_S, Backoff  # noqa: F401 - a released name
+from steersman._objects import Typed, decode
+from steersman._timeouts import time_limit
+from steersman.client import AsyncClient
 from steersman.clock import Entropy, SystemEntropy
 from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.selectors import EVERYTHING, Selector
-from steersman.types import KubeObject
+from steersman.types import KubeObject  # noqa: F401 - a released name
 from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
@@ -29,9 +32,10 @@ log = logging.getLogger(__name__)
 # How long a cache that skips most objects lets changes gather. They are looked at together then, at a fraction of the cost of a
 # turn for each; what its readers wait for is never urgent.
 GATHER_S = 0.02
+_START_TIMEOUT_S = 120.0  # for the initial list in `async with`
 _LABELS = "metadata.labels"  # an index
 
-K = TypeVar("K", bound=KubeObject)
+K = TypeVar("K", bound=Typed)
 Index = Callable[[K], Iterable[str]]
 Subscriber = Callable[[K | None, K | None], None]
 _Change = tuple[K | None, K | None, int]  # old, new, and the revision of the write, or 0 if it is not known
@@ -50,7 +54,7 @@ class Cache(Generic[K]):
         by_pages: publish the initial state page by page, before it is complete: a large one then holds up no other
             task.
 
-    `run` must be running for the cache to follow; `synced` waits for the first complete state.
+    `async with` starts the cache, waits for its initial list, and stops it on exit. Alternatively, start `run` as a task.
     """
 
     def __init__(
@@ -67,13 +71,18 @@ class Cache(Generic[K]):
         entropy: Entropy | None = None,
         by_pages: bool = False,
     ) -> None:
+        if not hasattr(kind, "KIND"):
+            raise TypeError(
+                f"a Cache needs a class, such as Pod or a subclass of steersman.models.Resource, not {kind!r}. "
+                f"To cache only metadata, use Cache(client, PartialObject, resource={kind!r})"
+            )
         self.kind = kind
         self.revision = 0
         self._change_revision = 0
         self.skip = skip
         self._by_pages = by_pages
         self._client = client
-        self._target: type[KubeObject] | str = resource or kind
+        self._target: type[K] | str = resource or kind
         self._selection = {"namespace": namespace, "labels": labels, "fields": fields}
         self._objects: dict[str, K] = {}
         self._functions = dict(indexes or {})
@@ -82,8 +91,25 @@ class Cache(Generic[K]):
         self._subscribers: builtins.list[Subscriber[K]] = []
         self._gap_callbacks: builtins.list[Callable[[], None]] = []
         self._progress: builtins.list[tuple[int, asyncio.Future[None]]] = []
-        self._synced = asyncio.Event()
+        self._is_synced = False
+        self._error: Exception | None = None  # the error that ended `run`
         self._entropy = entropy or SystemEntropy()
+
+    async def __aenter__(self) -> Self:
+        self._error = None
+        self._task = asyncio.create_task(self.run())
+        try:
+            await self.synced(timeout=_START_TIMEOUT_S)
+        except BaseException as error:
+            await self.__aexit__(type(error))
+            raise
+        return self
+
+    async def __aexit__(self, error_type: object, *_: object) -> None:
+        self._task.cancel()
+        await asyncio.gather(self._task, return_exceptions=True)
+        if self._error is not None and error_type is None:
+            raise self._error
 
     def add_index(self, name: str, function: Index[K]) -> None:
         """Add an index, as client-go's AddIndexers does. If the name is already in use, the existing index is kept."""
@@ -121,7 +147,7 @@ class Cache(Generic[K]):
     @property
     def is_synced(self) -> bool:
         """Whether the initial list has been loaded."""
-        return self._synced.is_set()
+        return self._is_synced
 
     @property
     def change_revision(self) -> int:
@@ -132,20 +158,29 @@ class Cache(Generic[K]):
         """
         return self._change_revision
 
-    async def synced(self) -> None:
-        """Wait until the initial list has been loaded."""
-        await self._synced.wait()
+    async def synced(self, *, timeout: float | None = None) -> None:
+        """Wait until the initial list has been loaded. Raises the error that ended `run`, or TimeoutError."""
+        if not self._is_synced:
+            await self._wait_for(0, timeout)
 
-    async def reached(self, revision: int) -> None:
+    async def reached(self, revision: int, *, timeout: float | None = None) -> None:
         """Wait until the cache includes all changes up to `revision`, such as the caller's own writes.
 
-        A cache of a quiet kind learns of a revision from the server's bookmarks.
+        If the kind has no changes, this takes until the server's next bookmark. Errors are as in `synced`.
         """
-        if self.revision >= revision:
-            return
+        if self.revision < revision:
+            await self._wait_for(revision, timeout)
+
+    async def _wait_for(self, revision: int, timeout: float | None) -> None:
+        if self._error is not None:
+            raise self._error
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._progress.append((revision, waiter))
-        await waiter
+        if timeout is None:  # controllers come here after every write
+            await waiter
+        else:
+            async with time_limit(timeout, lambda: f"the cache of {self.kind.KIND or self._target}"):
+                await waiter
 
     # --- following ---
 
@@ -166,14 +201,31 @@ class Cache(Generic[K]):
 
     async def run(self) -> None:
         """Keep the cache current until cancelled. Raises ApiError only for permanent errors, such as Forbidden."""
-        failures = 0
+        self._error = None
+        try:
+            await self._follow()
+        except Exception as error:
+            self._report_failure(error)
+            raise
+
+    def _report_failure(self, error: Exception) -> None:
+        """Pass the error to all waiters. It is also logged, because the task of `run` may never be awaited."""
+        self._error = error
+        log.error("the cache of %s has stopped: %s", self.kind.KIND or self._target, error)
+        for _, waiter in self._progress:
+            if not waiter.done():
+                waiter.set_exception(error)
+        self._progress = []
+
+    async def _follow(self) -> None:
+        backoff = Backoff(self._entropy)
         while True:
             fresh: dict[str, K] | None = {} if self.revision == 0 else None
             try:
                 async for response in self._client.watch_batches(
                     self._target, **self._selection, revision=self.revision
                 ):
-                    failures = 0
+                    backoff.failures = 0
                     if fresh is None:
                         self._apply(response)
                         if self.skip is not None:
@@ -189,11 +241,9 @@ class Cache(Generic[K]):
             except ApiError as error:
                 if error.reason == "Expired":
                     self.revision = 0
-                elif error.reason not in ("ServiceUnavailable", "Timeout", "InternalError"):
+                elif not backoff.can_resume(error):
                     raise
-            pause = RESUME_BACKOFF_S[min(failures, len(RESUME_BACKOFF_S) - 1)]
-            failures += 1
-            await asyncio.sleep(pause * (0.5 + self._entropy.jitter() / 2))
+            await backoff.pause()
 
     def _page(self, response: pb.WatchResponse) -> dict[str, K]:
         """Process one page of a watch's initial state."""
@@ -215,8 +265,8 @@ class Cache(Generic[K]):
         gone = [key for key in self._objects if key not in fresh]
         changes = [*((self._remove(key), None, 0) for key in gone), *self._put_all(fresh)]
         self._advance(revision)
-        gap = self._synced.is_set() and self.skip is not None
-        self._synced.set()
+        gap = self._is_synced and self.skip is not None
+        self._is_synced = True
         self._notify(changes)
         for callback in self._gap_callbacks if gap else ():
             callback()
@@ -250,7 +300,7 @@ class Cache(Generic[K]):
 
     def _decode(self, message: pb.Object) -> K | None:
         try:
-            return self.kind.decode(message.json)
+            return decode(self.kind, message.json, self._client.lossless)
         except Exception:
             log.exception("skipping %s %s: it cannot be decoded", self.kind.KIND, _key(message))
             return None

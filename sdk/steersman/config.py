@@ -26,8 +26,10 @@ import yaml
 
 from steersman import _contexts, goyaml
 from steersman._files import write_atomically
-from steersman._tokens import LoginError
+from steersman._tokens import LoginError, TokenFile
 from steersman.texts import read_text
+
+_SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 class ConfigError(Exception):
@@ -116,6 +118,59 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
         key=base / entry["key"],
         namespace=entry.get("namespace") or "default",
         server=entry.get("server") or "",
+    )
+
+
+def discover(cluster: str = "") -> ClusterConfig:
+    """Load the first configuration that is present.
+
+    - $STEERSMAN_CONFIG
+    - ~/.steersman/config.yaml, if it lists a cluster
+    - $KUBECONFIG
+    - The service account, in a pod, unless `cluster` is given
+    - ~/.kube/config
+
+    A configuration that is present but faulty raises ConfigError, because the next one may lead to another cluster.
+    """
+    # Unlike pathlib, os.path does not raise for a container's user whose home is unknown or unreadable.
+    own, kubeconfig = (Path(os.path.expanduser(name)) for name in ("~/.steersman/config.yaml", "~/.kube/config"))  # noqa: PTH111
+    if os.environ.get("STEERSMAN_CONFIG") or (os.access(own, os.F_OK) and _lists_clusters(own)):
+        return load(cluster=cluster)
+    if files := os.environ.get("KUBECONFIG"):
+        if not any(os.access(file, os.F_OK) for file in files.split(os.pathsep)):
+            raise ConfigError(f"KUBECONFIG is set to {files}, which does not exist")
+        return load(Path(files), cluster)
+    host = "" if cluster else os.environ.get("KUBERNETES_SERVICE_HOST", "")
+    if host and os.access(_SERVICE_ACCOUNT / "token", os.F_OK):
+        return _of_service_account(host, os.environ.get("KUBERNETES_SERVICE_PORT") or "443")
+    if os.access(kubeconfig, os.F_OK):
+        return load(kubeconfig, cluster)
+    if host:
+        raise ConfigError(f"this pod has no token in {_SERVICE_ACCOUNT}: set automountServiceAccountToken to true")
+    raise ConfigError(
+        f"no cluster {f'{cluster!r} ' if cluster else ''}is configured in {own} or {kubeconfig}: set KUBECONFIG, or start "
+        "a cluster with `steer lab up`"
+    )
+
+
+def _lists_clusters(path: Path) -> bool:
+    document = _parsed(path)
+    return _contexts.is_kubeconfig(document) or bool(_checked(path, document)["clusters"])
+
+
+def _of_service_account(host: str, port: str) -> ClusterConfig:
+    """Build a pod's configuration. The token is read again every minute, and whenever it is refused."""
+    address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    token, namespace = _SERVICE_ACCOUNT / "token", _SERVICE_ACCOUNT / "namespace"
+    return ClusterConfig(
+        name="in-cluster",
+        members=(address,),
+        ca=_SERVICE_ACCOUNT / "ca.crt",
+        certificate=None,
+        key=None,
+        namespace=read_text(namespace).strip() if namespace.exists() else "default",
+        server=f"https://{address}",
+        login=_contexts.Login({"tokenFile": str(token)}, TokenFile(token), impersonation=(), server_name=""),
     )
 
 

@@ -189,6 +189,10 @@ class ApiError(Exception):
         return cls(reason, error.details() or code.name, retry_after=1 if reason == "ServiceUnavailable" else 0)
 
 
+class RolloutError(Exception):
+    """A rollout has failed, or the object has no rollout to wait for."""
+
+
 def _quoted(resource: str, group: str) -> str:
     return f"{resource}.{group}" if group else resource
 

@@ -237,20 +237,19 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
 
 
 def parse_fields(text: str) -> Selector:
-    """Parse a field selector: `metadata.name=a,status.phase!=Running`; only = == and != exist.
+    """Parse a field selector: `metadata.name=a,status.phase!=Running`. A backslash escapes "," and "=" in values.
 
     Raises:
         ValueError: with the term that is wrong.
     """
     terms = []
-    for term in filter(None, (part.strip() for part in text.split(","))):
-        for operator in ("!=", "==", "="):
-            key, found, value = term.partition(operator)
-            if found:
-                terms.append(
-                    Requirement(key.strip(), NOT_EQUALS if operator == "!=" else EQUALS, frozenset((value.strip(),)))
+    for term in filter(None, map(str.strip, re.findall(r"(?:\\.|[^,])+", text))):
+        match re.split(r"(!=|==|=)", term, maxsplit=1):
+            case key, operator, escaped:
+                value = re.sub(r"\\([\\,=])", r"\1", escaped.strip())
+                terms.append(Requirement(key.strip(), NOT_EQUALS if operator == "!=" else EQUALS, frozenset((value,))))
+            case _:
+                raise ValueError(
+                    f"invalid field selector {text!r}: {term!r} is not path=value, path==value or path!=value"
                 )
-                break
-        else:
-            raise ValueError(f"invalid field selector {text!r}: {term!r} is not path=value, path==value or path!=value")
     return Selector(tuple(terms))

@@ -12,6 +12,7 @@ whatever their size.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import re
 import shutil
@@ -20,8 +21,9 @@ import tarfile
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import dropwhile
 from pathlib import Path, PurePosixPath
-from typing import IO, TYPE_CHECKING, Any, Self
+from typing import IO, TYPE_CHECKING, Any, Protocol, Self
 
 from steersman._streamframes import FRAME_BYTES, Send, send_input
 from steersman.deprecation import renamed_parameters
@@ -30,12 +32,23 @@ from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 
 if TYPE_CHECKING:
-    from steersman.client import AsyncClient
+    from collections.abc import Awaitable
+
+log = logging.getLogger(__name__)
 
 CHUNK = FRAME_BYTES
 _TAR_BUFFER_BYTES = 64 << 10  # as much as a pipe holds
 
 MessageCallback = Callable[[str], None]
+
+
+class _Client(Protocol):
+    """The part of `AsyncClient` that this module uses."""
+
+    namespace: str
+
+    def exec(self, start: pb.ExecStart) -> Awaitable[Duplex]: ...
+    def port_forward(self, pod: str, port: int, namespace: str) -> Awaitable[Duplex]: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +58,11 @@ class Completed:
     code: int
     stdout: bytes
     stderr: bytes
+
+    @property
+    def text(self) -> str:
+        """The standard output, decoded as UTF-8. Invalid bytes become U+FFFD."""
+        return self.stdout.decode(errors="replace")
 
 
 def ended(frame: pb.StreamFrame | None) -> int:
@@ -64,15 +82,21 @@ def ended(frame: pb.StreamFrame | None) -> int:
 
 
 async def run(
-    client: AsyncClient,
+    client: _Client,
     pod: str,
     command: Sequence[str],
     *,
     namespace: str = "",
     container: str = "",
-    stdin: bytes | None = None,
+    stdin: str | bytes | None = None,
 ) -> Completed:
     """Run a command in a container, and wait until it exits. Raises ApiError if it cannot be run."""
+    if isinstance(command, str):
+        raise TypeError(f"command must be a list of arguments, such as {['sh', '-c', command]}")
+    if isinstance(stdin, str):
+        stdin = stdin.encode()
+    if not isinstance(stdin, bytes | bytearray | memoryview | None):
+        raise TypeError(f"stdin must be text or bytes, not {type(stdin).__name__}")
     start = pb.ExecStart(
         namespace=namespace or client.namespace,
         pod=pod,
@@ -83,7 +107,7 @@ async def run(
         stderr=True,
     )
     duplex = await client.exec(start)
-    feeding = asyncio.ensure_future(_feed(duplex, stdin)) if stdin is not None else None
+    feeding = asyncio.ensure_future(_feed(duplex, bytes(stdin))) if stdin is not None else None
     out, err = bytearray(), bytearray()
     try:
         while (frame := await duplex.receive()) is not None:
@@ -101,6 +125,7 @@ async def run(
 
 
 async def _feed(duplex: Duplex, data: bytes) -> None:
+    """Send a command's input. This fails only if the stream has ended, and the receiving side reports why."""
     for at in range(0, len(data), CHUNK):
         await duplex.send(pb.StreamFrame(stdin=data[at : at + CHUNK]))
     await duplex.send(pb.StreamFrame(close_stdin=True))
@@ -121,20 +146,21 @@ class PortForward:
     Args:
         ports: pairs of a local port (0: any free one) and the pod's.
         addresses: where to listen.
-        on_message: called with a message for each connection, and for each error.
+        on_message: called with a message for each connection.
+        failed: called with a message for each connection that fails.
     """
 
     @renamed_parameters(told="on_message")
     def __init__(
         self,
-        client: AsyncClient,
+        client: _Client,
         pod: str,
         ports: Sequence[tuple[int, int]],
         *,
         namespace: str = "",
         addresses: Sequence[str] = ("127.0.0.1",),
         on_message: MessageCallback = lambda _: None,
-        failed: MessageCallback = lambda _: None,
+        failed: MessageCallback = log.warning,
     ) -> None:
         self._client = client
         self._pod = pod
@@ -208,7 +234,7 @@ class PortForward:
 
 
 async def copy_to(
-    client: AsyncClient,
+    client: _Client,
     pod: str,
     source: Path,
     target: str,
@@ -241,14 +267,14 @@ async def copy_to(
     )
     duplex = await client.exec(start)
 
-    unreadable: list[OSError] = []
+    unreadable: list[Exception] = []
 
     def pack(pipe: IO[bytes]) -> None:
         try:
             _pack(pipe, source, into.name)
         except BrokenPipeError:
             raise
-        except OSError as error:  # the input still ends, so that the container's tar does not wait for ever
+        except Exception as error:  # the input still ends, so that the container's tar does not wait for ever
             unreadable.append(error)
 
     packing = asyncio.ensure_future(_send_written(pack, duplex.send))
@@ -304,7 +330,7 @@ async def _send_written(write: Callable[[IO[bytes]], None], send: Send) -> None:
 
 
 async def copy_from(
-    client: AsyncClient, pod: str, source: str, target: Path, *, namespace: str = "", container: str = ""
+    client: _Client, pod: str, source: str, target: Path, *, namespace: str = "", container: str = ""
 ) -> list[str]:
     """Copy a file or a directory out of a container; into `target` when that is a directory, else as `target`.
 
@@ -316,7 +342,7 @@ async def copy_from(
         OSError: the target cannot be written.
     """
     inside = PurePosixPath(source)
-    wanted = target / inside.name if target.is_dir() else target  # noqa: ASYNC240 - a stat
+    wanted = target / inside.name if inside.name != ".." and target.is_dir() else target  # noqa: ASYNC240 - a stat
     start = pb.ExecStart(
         namespace=namespace or client.namespace,
         pod=pod,
@@ -327,8 +353,7 @@ async def copy_from(
     )
     duplex = await client.exec(start)
     reading, writing = os.pipe()
-    prefix = str(inside).lstrip("/")
-    unpacking = asyncio.ensure_future(asyncio.to_thread(_unpack, reading, prefix, wanted))
+    unpacking = asyncio.ensure_future(asyncio.to_thread(_unpack, reading, source, wanted))
     stderr = bytearray()
     try:
         try:
@@ -357,17 +382,23 @@ def _write_all(fd: int, data: bytes) -> None:
         view = view[os.write(fd, view) :]
 
 
+def _archived_parts(path: str) -> tuple[str, ...]:
+    """Split a path, without the leading "/" and ".." that tar removes from names."""
+    return tuple(dropwhile(lambda part: part == "..", PurePosixPath(path.lstrip("/")).parts))
+
+
 def _unpack(fd: int, prefix: str, target: Path) -> list[str]:
     """Unpack the files and directories below `prefix` in an archive as `target`; return what was left out.
 
     Raises OSError, tarfile.TarError.
     """
     left_out = []
+    root = _archived_parts(prefix)
     with os.fdopen(fd, "rb") as pipe, tarfile.open(fileobj=pipe, mode="r|", bufsize=_TAR_BUFFER_BYTES) as archive:
         for member in archive:
-            name = member.name.lstrip("/")
-            below = PurePosixPath(name[len(prefix) :].lstrip("/"))
-            if (name != prefix and not name.startswith(f"{prefix}/")) or not all(map(_is_plain_name, below.parts)):
+            parts = _archived_parts(member.name)
+            below = PurePosixPath(*parts[len(root) :])
+            if parts[: len(root)] != root or not all(map(_is_plain_name, below.parts)):
                 left_out.append(member.name)
                 continue
             place = target / below

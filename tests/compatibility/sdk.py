@@ -22,14 +22,15 @@ REMEDY = (
     "keep the old name beside the new one: `steersman.deprecation` makes it work on, with a DeprecationWarning; "
     "new parameters and fields come after the old ones and have a default"
 )
-OTHERS = ("steersman.cli", "steersman.v1", "steersman.models.")
+OTHERS = ("steersman.cli.", "steersman.v1", "steersman.models.")
+CLIENT_PARTS = ("steersman._client.", "steersman._blocking")  # recorded where they are inherited or exported
 PROTOCOLS = ("aenter", "aiter", "await", "call", "contains", "enter", "getitem", "iter", "len")
 
 
 def entries() -> dict[str, Any]:
     found = {f"steersman.{name}": _description(getattr(steersman, name), "steersman") for name in steersman.__all__}
     for info in pkgutil.walk_packages(steersman.__path__, "steersman."):
-        if not info.name.startswith(OTHERS) and "._" not in info.name:
+        if info.name != "steersman.cli" and not info.name.startswith(OTHERS) and "._" not in info.name:
             found[info.name] = "module"
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore", DeprecationWarning)
@@ -47,8 +48,12 @@ def _module(public_name: str) -> Iterator[tuple[str, str]]:
         if home != public_name and name == "warn_internal_module":
             continue
         key = f"{public_name}.{name}"
-        yield key, _description(value, home)
-        if inspect.isclass(value) and value.__module__ == home:
+        is_part = ours and value.__module__.startswith(CLIENT_PARTS)
+        if is_part and name not in getattr(module, "__all__", ()):
+            continue
+        source = value.__module__ if is_part and public_name == "steersman.client" else home
+        yield key, _description(value, source)
+        if inspect.isclass(value) and value.__module__ == source:
             yield from ((f"{key}.{member}", description) for member, description in _members(value))
 
 
@@ -70,7 +75,8 @@ def _base(owner: type) -> type | None:
     ours = (
         one for one in owner.__mro__[1:] if one.__module__.startswith("steersman") or issubclass(one, BaseException)
     )
-    return next((one for one in ours if not one.__name__.startswith("_")), None)
+    public = (base for base in ours if not base.__name__.startswith("_"))
+    return next((base for base in public if not base.__module__.startswith(CLIENT_PARTS)), None)
 
 
 def _description(value: Any, module: str, *, bound: bool = False) -> str:

@@ -3,9 +3,9 @@ steersman.AsyncClient: steersman.client.AsyncClient
 steersman.Cache: steersman.cache.Cache
 steersman.Cause: steersman.errors.Cause
 steersman.Client: steersman.sync.Client
-steersman.ObjectList: steersman.client.ObjectList
-steersman.WatchEvent: steersman.client.WatchEvent
-steersman.WriteResult: steersman.client.WriteResult
+steersman.ObjectList: steersman._client.results.ObjectList
+steersman.WatchEvent: steersman._client.results.WatchEvent
+steersman.WriteResult: steersman._client.results.WriteResult
 steersman.annotations: module
 steersman.annotations.ANNOUNCED_BY: value
 steersman.annotations.BY_LEASE: value
@@ -27,6 +27,7 @@ steersman.cache: module
 steersman.cache.ApiError: steersman.errors.ApiError
 steersman.cache.AsyncClient: steersman.client.AsyncClient
 steersman.cache.Cache: 'class (client, kind, *, resource='''', namespace='''', labels='''', fields='''', indexes=None, skip=None, entropy=None, by_pages=False)'
+steersman.cache.Cache.__aenter__: async ()
 steersman.cache.Cache.__len__: ()
 steersman.cache.Cache.add_index: '(name, function)'
 steersman.cache.Cache.by_index: '(index, value)'
@@ -36,10 +37,10 @@ steersman.cache.Cache.index_labels: ()
 steersman.cache.Cache.is_synced: property
 steersman.cache.Cache.list: '(namespace='''', selector=...)'
 steersman.cache.Cache.on_gap: '(callback, *, teller)'
-steersman.cache.Cache.reached: async (revision)
+steersman.cache.Cache.reached: 'async (revision, *, timeout=None)'
 steersman.cache.Cache.run: async ()
 steersman.cache.Cache.subscribe: (subscriber)
-steersman.cache.Cache.synced: async ()
+steersman.cache.Cache.synced: 'async (*, timeout=None)'
 steersman.cache.EVERYTHING: value
 steersman.cache.Entropy: steersman.clock.Entropy
 steersman.cache.GATHER_S: value
@@ -47,7 +48,9 @@ steersman.cache.KubeObject: steersman.types.meta.KubeObject
 steersman.cache.RESUME_BACKOFF_S: value
 steersman.cache.Selector: steersman.selectors.Selector
 steersman.cache.SystemEntropy: steersman.clock.SystemEntropy
+steersman.cache.decode: steersman._objects.decode
 steersman.cache.renamed_parameters: steersman.deprecation.renamed_parameters
+steersman.cache.time_limit: steersman._timeouts.time_limit
 steersman.cancellation: module
 steersman.cancellation.cancel_and_wait: async (task)
 steersman.cancellation.is_cancelled: ()
@@ -58,6 +61,82 @@ steersman.changes.IGNORED: value
 steersman.changes.LAST_APPLIED: value
 steersman.changes.NAMES: value
 steersman.changes.changes: '(before, after)'
+steersman.client: module
+steersman.client.Answer: steersman.answers.Answer
+steersman.client.ApiError: steersman.errors.ApiError
+steersman.client.AsyncClient: 'class (transport, *, namespace=''default'', actor='''', field_manager='''', entropy=None, lossless=True)'
+steersman.client.AsyncClient.__aenter__: async ()
+steersman.client.AsyncClient.acting_as: (actor)
+steersman.client.AsyncClient.add_member: 'async (name, raft_address, *, timeout=30.0)'
+steersman.client.AsyncClient.apply: 'async (manifest, *, namespace='''', dry_run=False, validation='''', server_side=False, force=False, field_manager='''', check=False, timeout=30.0)'
+steersman.client.AsyncClient.attach: async (start)
+steersman.client.AsyncClient.batch: 'async (writes, *, timeout=30.0)'
+steersman.client.AsyncClient.bind: 'async (places, *, together=False, timeout=30.0)'
+steersman.client.AsyncClient.changes: 'async (namespace='''', *, limit=0, timeout=30.0)'
+steersman.client.AsyncClient.close: async ()
+steersman.client.AsyncClient.cluster_status: 'async (*, timeout=30.0)'
+steersman.client.AsyncClient.connect: '(cluster='''', *, path=None)'
+steersman.client.AsyncClient.copy_from: 'async (pod, source, target, *, namespace='''', container='''', timeout=None)'
+steersman.client.AsyncClient.copy_to: 'async (pod, source, target, *, namespace='''', container='''', preserve=True, timeout=None)'
+steersman.client.AsyncClient.create: 'async (obj, *, namespace='''', cause=0, dry_run=False, timeout=30.0)'
+steersman.client.AsyncClient.create_join_token: 'async (*, ttl_seconds=0, uses=0, description='''', timeout=30.0, control=False)'
+steersman.client.AsyncClient.create_request: '(obj, namespace='''', *, subresource='''', name='''', cause=0)'
+steersman.client.AsyncClient.delete: 'async (kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False, timeout=None, wait=False)'
+steersman.client.AsyncClient.delete_request: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False)'
+steersman.client.AsyncClient.exec: async (start)
+steersman.client.AsyncClient.get: 'async (kind, name, namespace=None, *, subresource='''', revision=0, at='''', timeout=30.0)'
+steersman.client.AsyncClient.history: 'async (kind, name, namespace=None, *, limit=0, timeout=30.0)'
+steersman.client.AsyncClient.kinds: 'async (*, timeout=30.0)'
+steersman.client.AsyncClient.list: 'async (kind, namespace='''', *, labels='''', fields='''', limit=0, continue_token='''', revision=0, at='''', stale_ok=False, timeout=30.0)'
+steersman.client.AsyncClient.logs: '(pod, namespace='''', *, container='''', follow=False, tail=None, since=None, previous=False, timestamps=False, timeout=None, request)'
+steersman.client.AsyncClient.members: 'async (*, timeout=30.0)'
+steersman.client.AsyncClient.modify: 'async (kind, name, change, namespace=None, *, subresource='''', dry_run=False, timeout=30.0)'
+steersman.client.AsyncClient.moment: 'async (at='''', *, timeout=30.0)'
+steersman.client.AsyncClient.offers: 'async (scheduler, *, wait_s=20)'
+steersman.client.AsyncClient.options: '(cause=0, *, dry_run=False, validation='''')'
+steersman.client.AsyncClient.over: (transport)
+steersman.client.AsyncClient.patch: 'async (kind, name, patch, namespace=None, *, format=None, subresource='''', cause=0, dry_run=False, timeout=30.0)'
+steersman.client.AsyncClient.patch_request: '(kind, name, patch, namespace=None, *, format=''merge'', subresource='''', cause=0, dry_run=False)'
+steersman.client.AsyncClient.pause: async (seconds)
+steersman.client.AsyncClient.port_forward: '(pod, port, namespace='''', *, local=0)'
+steersman.client.AsyncClient.problems: 'async (namespace='''', *, at='''', timeout=30.0)'
+steersman.client.AsyncClient.promote_member: 'async (name, *, timeout=30.0)'
+steersman.client.AsyncClient.remove_member: 'async (name, *, timeout=30.0)'
+steersman.client.AsyncClient.run: 'async (pod, command, *, namespace='''', container='''', stdin=None, check=False, timeout=None)'
+steersman.client.AsyncClient.scale: 'async (kind, name, replicas, namespace=None, *, current_replicas=None, dry_run=False, timeout=30.0)'
+steersman.client.AsyncClient.schema: 'async (kind, *, timeout=30.0)'
+steersman.client.AsyncClient.snapshot_parts: ()
+steersman.client.AsyncClient.sync_members: 'async (*, timeout=30.0)'
+steersman.client.AsyncClient.table: 'async (request, *, timeout=30.0)'
+steersman.client.AsyncClient.trace: 'async (change, *, timeout=30.0)'
+steersman.client.AsyncClient.transfer_leader: 'async (name, *, timeout=30.0)'
+steersman.client.AsyncClient.undo: 'async (change, *, dry_run=False, timeout=30.0, confirm='''', partial=False, started_at=0)'
+steersman.client.AsyncClient.update: 'async (obj, *, subresource='''', cause=0, dry_run=False, timeout=30.0)'
+steersman.client.AsyncClient.wait: 'async (kind, name, condition, namespace=None, *, timeout=60.0)'
+steersman.client.AsyncClient.wait_for_deletion: 'async (kind, name, namespace=None, *, uid='''', timeout=60.0)'
+steersman.client.AsyncClient.wait_for_rollout: 'async (kind, name, namespace=None, *, timeout=600.0, on_progress=None)'
+steersman.client.AsyncClient.watch: '(kind, namespace='''', *, labels='''', fields='''', revision=0, timeout=None)'
+steersman.client.AsyncClient.watch_batches: '(kind, namespace='''', *, labels='''', fields='''', revision=0)'
+steersman.client.AsyncClient.why: 'async (kind, name, namespace=None, *, at='''', since='''', client='''', verb='''', refusal='''', timeout=30.0)'
+steersman.client.AsyncClient.why_url: 'async (url, namespace=''default'', *, timeout=30.0)'
+steersman.client.DEFAULT_TIMEOUT_S: value
+steersman.client.Duplex: steersman.transport.Duplex
+steersman.client.Finding: steersman.answers.Finding
+steersman.client.GrpcTransport: steersman.transport.GrpcTransport
+steersman.client.KubeObject: steersman.types.meta.KubeObject
+steersman.client.ObjectList: 'class (items, revision, continue_token='''')'
+steersman.client.ObjectList.__iter__: ()
+steersman.client.ObjectList.__len__: ()
+steersman.client.RESUME_BACKOFF_S: value
+steersman.client.Trace: steersman.traces.Trace
+steersman.client.Transport: steersman.transport.Transport
+steersman.client.Undoing: steersman.undoing.Undoing
+steersman.client.WatchEvent: 'class (type, object, revision, cause)'
+steersman.client.WriteResult: 'class (outcome, object, warnings=(), error=None)'
+steersman.client.WriteResult.document: property
+steersman.client.encode: (obj)
+steersman.client.manifests: steersman.manifests.manifests
+steersman.client.type_of: (kind)
 steersman.clock: module
 steersman.clock.Clock: 'class (*args, **kwargs)'
 steersman.clock.Clock.monotonic: ()
@@ -242,7 +321,9 @@ steersman.config: module
 steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''', login=None, image_namespace='''')'
 steersman.config.ConfigError: callable
 steersman.config.LoginError: steersman._tokens.LoginError
+steersman.config.TokenFile: steersman._tokens.TokenFile
 steersman.config.default_path: ()
+steersman.config.discover: (cluster='')
 steersman.config.forget: '(name, path=None)'
 steersman.config.load: '(path=None, cluster='''')'
 steersman.config.read: (path)
@@ -273,6 +354,7 @@ steersman.errors.ApiError.trailer: ()
 steersman.errors.Cause: 'class (reason, message, field='''')'
 steersman.errors.DETAILS_KEY: value
 steersman.errors.REASONS: value
+steersman.errors.RolloutError: callable
 steersman.errors.already_exists: '(resource, name, *, group='''')'
 steersman.errors.bad_request: (message)
 steersman.errors.conflict: '(resource, name, why, *, group='''')'
@@ -629,10 +711,15 @@ steersman.quantity.render: '(resource, value)'
 steersman.quantity.units: (text)
 steersman.references: module
 steersman.references.Pod: steersman.types.core.Pod
+steersman.references.Reference: 'class (kind, name, key='''', optional=False, in_environment=False)'
+steersman.references.Reference.resource: property
 steersman.references.Volume: steersman.types.core.Volume
 steersman.references.claim_name: '(pod, volume)'
 steersman.references.claim_names: (pod)
 steersman.references.config_map_names: (pod)
+steersman.references.driver_secrets: (source)
+steersman.references.environment_references: (container)
+steersman.references.pod_references: '(spec, pod_name=None)'
 steersman.references.secret_names: (pod)
 steersman.selectors: module
 steersman.selectors.ABSENT: value
@@ -695,6 +782,7 @@ steersman.streams: module
 steersman.streams.ApiError: steersman.errors.ApiError
 steersman.streams.CHUNK: value
 steersman.streams.Completed: 'class (code, stdout, stderr)'
+steersman.streams.Completed.text: property
 steersman.streams.Duplex: steersman.transport.Duplex
 steersman.streams.FRAME_BYTES: value
 steersman.streams.IO: typing.IO
@@ -713,49 +801,65 @@ steersman.sync.ApiError: steersman.errors.ApiError
 steersman.sync.AsyncClient: steersman.client.AsyncClient
 steersman.sync.Client: class (make)
 steersman.sync.Client.__enter__: ()
-steersman.sync.Client.add_member: '(name, raft_address)'
-steersman.sync.Client.apply: '(manifest, **options)'
-steersman.sync.Client.batch: '(writes, **options)'
+steersman.sync.Client.acting_as: (actor)
+steersman.sync.Client.add_member: '(name, raft_address, *, timeout=30.0)'
+steersman.sync.Client.apply: '(manifest, *, namespace='''', dry_run=False, validation='''', server_side=False, force=False, field_manager='''', check=False, timeout=30.0)'
+steersman.sync.Client.batch: '(writes, *, timeout=30.0)'
+steersman.sync.Client.bind: '(places, *, together=False, timeout=30.0)'
 steersman.sync.Client.call: (work)
-steersman.sync.Client.changes: '(namespace='''', **options)'
+steersman.sync.Client.changes: '(namespace='''', *, limit=0, timeout=30.0)'
 steersman.sync.Client.close: ()
-steersman.sync.Client.cluster_status: (**options)
+steersman.sync.Client.cluster_status: '(*, timeout=30.0)'
 steersman.sync.Client.connect: '(cluster='''', *, path=None)'
-steersman.sync.Client.copy_from: '(pod, source, target, **options)'
-steersman.sync.Client.copy_to: '(pod, source, target, **options)'
-steersman.sync.Client.create: '(obj, **options)'
-steersman.sync.Client.create_join_token: (**options)
-steersman.sync.Client.delete: '(kind, name, namespace=None, **options)'
-steersman.sync.Client.get: '(kind, name, namespace=None, **options)'
-steersman.sync.Client.history: '(kind, name, namespace=None, **options)'
-steersman.sync.Client.kinds: ()
-steersman.sync.Client.list: '(kind, namespace='''', **options)'
-steersman.sync.Client.logs: (request)
-steersman.sync.Client.members: ()
-steersman.sync.Client.moment: '(at='''', **options)'
-steersman.sync.Client.patch: '(kind, name, patch, namespace=None, **options)'
-steersman.sync.Client.port_forward: '(pod, port, *, local=0, namespace='''')'
-steersman.sync.Client.problems: '(namespace='''', **options)'
-steersman.sync.Client.promote_member: (name)
-steersman.sync.Client.remove_member: (name)
-steersman.sync.Client.run: '(pod, command, **options)'
-steersman.sync.Client.sync_members: ()
-steersman.sync.Client.table: (request)
-steersman.sync.Client.trace: '(change, **options)'
-steersman.sync.Client.transfer_leader: (name)
-steersman.sync.Client.undo: '(change, **options)'
-steersman.sync.Client.update: '(obj, **options)'
+steersman.sync.Client.copy_from: '(pod, source, target, *, namespace='''', container='''', timeout=None)'
+steersman.sync.Client.copy_to: '(pod, source, target, *, namespace='''', container='''', preserve=True, timeout=None)'
+steersman.sync.Client.create: '(obj, *, namespace='''', cause=0, dry_run=False, timeout=30.0)'
+steersman.sync.Client.create_join_token: '(*, ttl_seconds=0, uses=0, description='''', timeout=30.0, control=False)'
+steersman.sync.Client.create_request: '(obj, namespace='''', *, subresource='''', name='''', cause=0)'
+steersman.sync.Client.delete: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False, timeout=None, wait=False)'
+steersman.sync.Client.delete_request: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False)'
+steersman.sync.Client.get: '(kind, name, namespace=None, *, subresource='''', revision=0, at='''', timeout=30.0)'
+steersman.sync.Client.history: '(kind, name, namespace=None, *, limit=0, timeout=30.0)'
+steersman.sync.Client.kinds: '(*, timeout=30.0)'
+steersman.sync.Client.list: '(kind, namespace='''', *, labels='''', fields='''', limit=0, continue_token='''', revision=0, at='''', stale_ok=False, timeout=30.0)'
+steersman.sync.Client.logs: '(pod, namespace='''', *, container='''', follow=False, tail=None, since=None, previous=False, timestamps=False, timeout=None, request)'
+steersman.sync.Client.members: '(*, timeout=30.0)'
+steersman.sync.Client.modify: '(kind, name, change, namespace=None, *, subresource='''', dry_run=False, timeout=30.0)'
+steersman.sync.Client.moment: '(at='''', *, timeout=30.0)'
+steersman.sync.Client.namespace: property
+steersman.sync.Client.offers: '(scheduler, *, wait_s=20)'
+steersman.sync.Client.options: '(cause=0, *, dry_run=False, validation='''')'
+steersman.sync.Client.patch: '(kind, name, patch, namespace=None, *, format=None, subresource='''', cause=0, dry_run=False, timeout=30.0)'
+steersman.sync.Client.patch_request: '(kind, name, patch, namespace=None, *, format=''merge'', subresource='''', cause=0, dry_run=False)'
+steersman.sync.Client.pause: (seconds)
+steersman.sync.Client.port_forward: '(pod, port, namespace='''', *, local=0)'
+steersman.sync.Client.problems: '(namespace='''', *, at='''', timeout=30.0)'
+steersman.sync.Client.promote_member: '(name, *, timeout=30.0)'
+steersman.sync.Client.remove_member: '(name, *, timeout=30.0)'
+steersman.sync.Client.run: '(pod, command, *, namespace='''', container='''', stdin=None, check=False, timeout=None)'
+steersman.sync.Client.scale: '(kind, name, replicas, namespace=None, *, current_replicas=None, dry_run=False, timeout=30.0)'
+steersman.sync.Client.schema: '(kind, *, timeout=30.0)'
+steersman.sync.Client.snapshot_parts: ()
+steersman.sync.Client.sync_members: '(*, timeout=30.0)'
+steersman.sync.Client.table: '(request, *, timeout=30.0)'
+steersman.sync.Client.trace: '(change, *, timeout=30.0)'
+steersman.sync.Client.transfer_leader: '(name, *, timeout=30.0)'
+steersman.sync.Client.undo: '(change, *, dry_run=False, timeout=30.0, confirm='''', partial=False, started_at=0)'
+steersman.sync.Client.update: '(obj, *, subresource='''', cause=0, dry_run=False, timeout=30.0)'
 steersman.sync.Client.wait: '(kind, name, condition, namespace=None, *, timeout=60.0)'
-steersman.sync.Client.watch: '(kind, namespace='''', **options)'
-steersman.sync.Client.why: '(kind, name, namespace=None, **options)'
-steersman.sync.Client.why_url: '(url, namespace=''default'', **options)'
+steersman.sync.Client.wait_for_deletion: '(kind, name, namespace=None, *, uid='''', timeout=60.0)'
+steersman.sync.Client.wait_for_rollout: '(kind, name, namespace=None, *, timeout=600.0, on_progress=None)'
+steersman.sync.Client.watch: '(kind, namespace='''', *, labels='''', fields='''', revision=0, timeout=None)'
+steersman.sync.Client.watch_batches: '(kind, namespace='''', *, labels='''', fields='''', revision=0)'
+steersman.sync.Client.why: '(kind, name, namespace=None, *, at='''', since='''', client='''', verb='''', refusal='''', timeout=30.0)'
+steersman.sync.Client.why_url: '(url, namespace=''default'', *, timeout=30.0)'
 steersman.sync.Finding: steersman.answers.Finding
 steersman.sync.KubeObject: steersman.types.meta.KubeObject
-steersman.sync.ObjectList: steersman.client.ObjectList
+steersman.sync.ObjectList: steersman._client.results.ObjectList
 steersman.sync.Trace: steersman.traces.Trace
 steersman.sync.Undoing: steersman.undoing.Undoing
-steersman.sync.WatchEvent: steersman.client.WatchEvent
-steersman.sync.WriteResult: steersman.client.WriteResult
+steersman.sync.WatchEvent: steersman._client.results.WatchEvent
+steersman.sync.WriteResult: steersman._client.results.WriteResult
 steersman.testing: module
 steersman.testing.ApiError: steersman.errors.ApiError
 steersman.testing.AsyncClient: steersman.client.AsyncClient

@@ -11,6 +11,7 @@ from importlib import import_module
 from pathlib import Path
 
 from steersman._moved import DEPRECATED, MOVED, RENAMED
+from tests.reference.blocking import client_methods
 from tests.reference.markdown import code_block, code_list, link_to_heading, prose, summary, table
 
 SDK = Path(__file__).resolve().parents[2] / "sdk"
@@ -33,6 +34,7 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 def blocks() -> Iterator[str]:
     modules = dict(_public_modules())
+    _add_client_parts(modules["steersman.client"])
     types = [name for name in modules if name.startswith(TYPES)]
     described = [*MAIN_MODULES, *types]
     yield "## Modules"
@@ -45,6 +47,14 @@ def blocks() -> Iterator[str]:
     yield "`steer` and the servers are built from these modules. Use Python's `help()` to read their documentation."
     others = [name for name in modules if name not in described]
     yield table(("Module", "Description"), ((f"`{name}`", _summary(modules[name])) for name in others))
+
+
+def _add_client_parts(module: ast.Module) -> None:
+    """Add what `steersman.client` inherits or exports from its private modules."""
+    (client,) = _definitions(module)
+    client.body[1:] = client_methods()
+    results = ast.parse((SDK / "steersman" / "_client" / "results.py").read_text())
+    module.body += [node for node in results.body if isinstance(node, ast.ClassDef)]
 
 
 def _public_modules() -> Iterator[tuple[str, ast.Module]]:

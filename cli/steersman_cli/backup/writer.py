@@ -27,7 +27,7 @@ class ObjectWriter:
     """Writes saved objects, whose metadata names the namespace to write to. Raises ApiError, BackupError, VolumeError."""
 
     def __init__(self, client: AsyncClient, warn: Callable[[str], None]) -> None:
-        self._client = AsyncClient(client.transport, field_manager=FIELD_MANAGER)
+        self._client = AsyncClient(client.transport, field_manager=FIELD_MANAGER, lossless=False)
         self._warn = warn
 
     async def current(self, saved: Document) -> Document | None:

@@ -53,7 +53,7 @@ class Session:
         transport = CommandTransport.from_config(
             cluster, metadata=self.acting, limit_s=self.timeout, patience_s=CONNECT_TIMEOUT_S
         )
-        return AsyncClient(transport, namespace=self.namespace, field_manager=FIELD_MANAGER)
+        return AsyncClient(transport, namespace=self.namespace, field_manager=FIELD_MANAGER, lossless=False)
 
     async def kinds(self, client: AsyncClient) -> list[pb.KindInfo]:
         """The served kinds, asked for once."""

@@ -13,7 +13,7 @@ import grpc.aio
 import pytest
 import yaml
 
-from steersman import AsyncClient
+from steersman import AsyncClient, config
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import objects_pb2, streams_pb2
@@ -200,3 +200,50 @@ async def test_only_the_rest_port_accepts_a_token_alone_and_only_for_users_servi
         with pytest.raises(grpc.aio.AioRpcError) as missing:
             await channel.unary_unary("/steersman.v1.NodeGateway/Renew")(b"", metadata=token)
         assert missing.value.code() is grpc.StatusCode.UNIMPLEMENTED
+
+
+@pytest.fixture
+def in_pod(site: Any, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make `home` both the service account's directory and the user's home."""
+    (home / "namespace").write_text("team")
+    monkeypatch.setattr(config, "_SERVICE_ACCOUNT", home)
+    monkeypatch.setenv("HOME", str(home))
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(site.rest(1).port))
+    for name in ("STEERSMAN_CONFIG", "KUBECONFIG"):
+        monkeypatch.delenv(name, raising=False)
+
+
+@pytest.mark.usefixtures("in_pod")
+async def test_a_pod_uses_its_service_account_and_follows_rotation(home: Path) -> None:
+    (home / "token").write_text("expired")
+    async with AsyncClient.connect() as client:
+        with pytest.raises(ApiError, match="Unauthorized"):
+            await sdk_user(client)
+        (home / "token").write_text("tina-token")
+        assert (await sdk_user(client), client.namespace) == ("tina", "team")
+
+
+@pytest.mark.usefixtures("in_pod")
+async def test_the_first_configuration_that_is_present_decides(
+    site: Any, home: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (home / "token").unlink()
+    with pytest.raises(config.ConfigError, match="automountServiceAccountToken"):
+        config.discover()
+    (home / ".kube").mkdir()
+    kubeconfig = written(site, home / ".kube", {"token": "t"}).rename(home / ".kube" / "config")
+    assert config.discover().name == "x"
+    (home / "token").write_text("t")
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "::1")
+    assert config.discover().server.startswith("https://[::1]:")
+    assert config.discover("x").name == "x"
+    monkeypatch.setenv("KUBECONFIG", str(kubeconfig))
+    config.save(config.ClusterConfig("lab", ("127.0.0.1:1",), home, home, home))
+    assert config.discover().name == "lab"
+    config.forget("lab")
+    assert config.discover().name == "x"
+    for variable in ("KUBECONFIG", "STEERSMAN_CONFIG"):
+        monkeypatch.setenv(variable, str(home / f"missing-{variable}"))
+        with pytest.raises(config.ConfigError, match=f"missing-{variable}"):
+            config.discover()

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import ast
+import sys
 from collections.abc import AsyncIterator
+from inspect import signature
 from typing import Any
+
+import pytest
 
 from steersman import AsyncClient, Client
 from steersman.v1.streams_pb2 import LogsRequest, LogsResponse
+from tests.reference import blocking
 
 
 class Talkative:
@@ -31,3 +37,39 @@ def test_what_is_still_read_when_its_client_is_closed_can_be_forgotten() -> None
     chunks.close()  # type: ignore[attr-defined] - as the garbage collector does it, some time later
     with Client(made) as another:
         assert next(another.logs(LogsRequest(pod="web"))) == b"more"
+
+
+def test_the_generated_methods_are_current() -> None:
+    generated, stored = (ast.parse(text).body[-1] for text in (blocking.class_source(), blocking.PATH.read_text()))
+    is_current = ast.dump(generated) == ast.dump(stored)
+    assert is_current, "run scripts/generate-reference"
+
+
+def test_both_clients_have_the_same_parameters() -> None:
+    for name in {name for name in dir(AsyncClient) if not name.startswith("_")} - {"exec", "attach", "over"}:
+        assert signature(getattr(Client, name)).parameters == signature(getattr(AsyncClient, name)).parameters, name
+
+
+def test_a_callback_cannot_hang_or_stop_the_loop(scripted: Any, make: Any) -> None:
+    script = [make.response(1, make.change("ADDED", make.pod("web", 1)))]
+    client = Client(lambda: AsyncClient(scripted(script, script)))
+    with pytest.raises(SystemExit):
+        client.wait("pods", "web", sys.exit)
+    with pytest.raises(RuntimeError, match="cannot call a Client"):
+        client.wait("pods", "web", lambda _: client.list("pods"))
+
+
+def test_a_client_from_before_a_fork_raises(monkeypatch: pytest.MonkeyPatch) -> None:
+    client = Client(made)
+    monkeypatch.setattr("os.getpid", lambda: -1)
+    with pytest.raises(RuntimeError, match="forked"):
+        client.list("pods")
+
+
+def test_log_lines_do_not_depend_on_chunk_boundaries() -> None:
+    class OneByteAtATime:
+        async def stream(self, *_: Any) -> AsyncIterator[LogsResponse]:
+            for byte in "é€\r\n\n1%\r2%\u2028\nunfinished".encode():
+                yield LogsResponse(data=bytes([byte]))
+
+    assert list(Client(lambda: AsyncClient(OneByteAtATime())).logs("web")) == ["é€", "", "1%\r2%\u2028", "unfinished"]

@@ -233,11 +233,5 @@ async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
                 return
             if error.reason != "TooManyRequests" or not await client.pause(RETRY_S):
                 raise
-    listed = await client.list(Pod, pod.namespace, fields=f"metadata.name={pod.name}")
-    if any(found.uid == pod.uid for found in listed.items):
-        async for event in client.watch(
-            Pod, pod.namespace, fields=f"metadata.name={pod.name}", revision=listed.revision
-        ):
-            if event.type == "DELETED" and event.object.uid == pod.uid:
-                break
+    await client.wait_for_deletion(Pod, pod.name, pod.namespace, uid=pod.uid, timeout=None)
     print_line(f"pod/{pod.name} evicted")

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import click
 
+from steersman._client.pods import selected_pods
 from steersman.client import AsyncClient
 from steersman.types import Pod
-from steersman_cli.commands.workloads.scale import pod_template_owner
 from steersman_cli.framework.session import Session, Target, label_of, namespace_for, targets
 
 
@@ -17,14 +17,10 @@ async def pods_of(session: Session, client: AsyncClient, target: Target, name: s
     namespace = namespace_for(target.info, session)
     if target.info.kind == "Pod":
         return [await client.get(Pod, name, namespace)]
-    labels = await pod_template_owner(client, target.info.kind, name, namespace)
-    found = list((await client.list(Pod, namespace, labels=labels)).items)
-    if not found:
+    pods = await selected_pods(client, await client.get(target.key, name, namespace))
+    if not pods:
         raise click.ClickException(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")
-    return sorted(
-        found,
-        key=lambda p: (p.status.phase != "Running", p.deleting, not p.ready, p.metadata.creation_timestamp, p.name),
-    )
+    return pods
 
 
 async def pod_target(session: Session, client: AsyncClient, words: Sequence[str]) -> tuple[Target, str]:

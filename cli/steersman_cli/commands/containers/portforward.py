@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from steersman import streams
+from steersman._client.pods import pod_port
 from steersman.client import AsyncClient
 from steersman.types import Pod, Service
 from steersman_cli.commands.containers.podcontainers import pod_target, pods_of
@@ -65,28 +66,12 @@ def _pair(text: str, pod: Pod, service: Service | None) -> tuple[int, int]:
     """The local and the pod's port that `8080:80`, `80`, `:80` or `8080:http` means."""
     local, colon, remote = text.partition(":")
     remote = remote if colon else local
-    number = _pod_port(remote, pod, service)
+    try:
+        number = pod_port(remote, pod, service)
+    except ValueError as error:
+        raise click.ClickException(str(error)) from None
     if not colon:  # a name has no local meaning, a service's number stays the local one
         return (int(remote) if remote.isdecimal() else number), number
     if local and not (local.isascii() and local.isdecimal() and int(local) < 65536):
         raise click.UsageError(f"error parsing local port {local!r}: it must be a number up to 65535")
     return int(local or 0), number
-
-
-def _pod_port(text: str, pod: Pod, service: Service | None) -> int:
-    wanted: int | str = int(text) if text.isascii() and text.isdecimal() else text
-    if service is not None:
-        port = next((p for p in service.spec.ports if wanted in (p.port, p.name)), None)
-        if port is None:
-            raise click.ClickException(f"Service {service.name} does not have a service port {text}")
-        if service.headless and isinstance(wanted, int):
-            return wanted
-        wanted = port.target_port or port.port
-    if isinstance(wanted, str):
-        named = [p.container_port for c in pod.spec.containers for p in c.ports if p.name == wanted]
-        if not named:
-            raise click.ClickException(f"Pod {pod.name!r} does not have a named port {wanted!r}")
-        wanted = named[0]
-    if not 0 < wanted < 65536:
-        raise click.UsageError(f"error parsing remote port {text!r}: it must be between 1 and 65535")
-    return wanted

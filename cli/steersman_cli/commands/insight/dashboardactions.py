@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 import msgspec
 
+from steersman._client.rollouts import WORKLOADS, Workload
 from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -19,10 +20,8 @@ from steersman.manifests import parsed_text
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.admin.drain import drain_node
 from steersman_cli.commands.objects.generators.workloads import job_from_cronjob
-from steersman_cli.commands.workloads.rollout import KINDS as ROLLOUT_KINDS
 from steersman_cli.commands.workloads.rollout import restart_workload
 from steersman_cli.commands.workloads.rollout_history import roll_back
-from steersman_cli.commands.workloads.rollout_status import Workload
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.session import Document, Session, label_of
@@ -82,9 +81,9 @@ class _ObjectAction(_Action, frozen=True, kw_only=True):
         return document
 
     async def read_workload(self, client: AsyncClient) -> Workload:
-        if self.api_version != "apps/v1" or self.kind not in ROLLOUT_KINDS:
+        if self.api_version != "apps/v1" or self.kind not in WORKLOADS:
             raise click.ClickException(f"a {self.kind} has no rollouts")
-        return ROLLOUT_KINDS[self.kind].from_dict(await self.read(client))
+        return WORKLOADS[self.kind].from_dict(await self.read(client))
 
     async def patch(self, client: AsyncClient, patch: Document, subresource: str = "") -> list[str]:
         request = client.patch_request(self.type, self.name, patch, self.namespace, subresource=subresource)

@@ -86,7 +86,7 @@ class Deletion:
                 async with asyncio.timeout(self.timeout or None):
                     for target, name, namespace, uid in waiting:
                         at = f"{target.info.plural}/{name}"
-                        await _wait_until_deleted(client, target, name, namespace, uid)
+                        await client.wait_for_deletion(target.key, name, namespace, uid=uid, timeout=None)
             except TimeoutError:
                 raise click.ClickException(f"timed out waiting for the condition on {at}") from None
         return 1 if failures else 0
@@ -110,17 +110,6 @@ class Deletion:
             print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {how}')
         going = result.outcome == "DELETING" and result.object is not None and not self.dry_run
         return result.object.uid if going and result.object is not None else ""
-
-
-async def _wait_until_deleted(client: AsyncClient, target: Target, name: str, namespace: str, uid: str) -> None:
-    """Wait until the object of this uid is not there any more."""
-    fields = f"metadata.name={name}"
-    listed = await client.list(target.key, namespace, fields=fields)
-    if not any(document["metadata"]["uid"] == uid for document in listed.items):
-        return
-    async for event in client.watch(target.key, namespace, fields=fields, revision=listed.revision):
-        if event.type == "DELETED" and event.object["metadata"]["uid"] == uid:
-            return
 
 
 @click.command()

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from typing import Any
 
 import click
 
+from steersman._client.waits import has_condition
 from steersman.client import AsyncClient
 from steersman_cli.commands.objects.selection import select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
@@ -29,14 +29,7 @@ def condition_of(text: str) -> Callable[[Document], bool]:
     if condition_type == "create" and not rest:
         return lambda _: True
     if condition_type == "condition" and rest:
-        kind, _, wanted = rest.partition("=")
-        wanted = (wanted or "true").lower()
-
-        def has_condition(document: Document) -> bool:
-            conditions = document.get("status", {}).get("conditions") or ()
-            return any(c["type"].lower() == kind.lower() and c["status"].lower() == wanted for c in conditions)
-
-        return has_condition
+        return lambda document: has_condition(document, rest)
     if condition_type == "jsonpath" and rest:
         path, found, value = rest.partition("}=")
         path = path + "}" if found else path
@@ -89,8 +82,10 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
     async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         (name,) = target.names
         try:
-            async with asyncio.timeout(limit):
-                await _wait_for_condition(client, target, name, namespace, test, gone=gone, must_exist=goal != "create")
+            if gone:
+                await client.wait_for_deletion(target.key, name, namespace, timeout=limit)
+            elif goal == "create" or not test(await _existing(client, target, name, namespace)):
+                await client.wait(target.key, name, test, namespace, timeout=limit)
         except TimeoutError:
             place = f"{target.info.plural}/{name}"
             raise click.ClickException(f"timed out waiting for the condition on {place}") from None
@@ -107,28 +102,7 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
     return session.run(work)
 
 
-async def _wait_for_condition(
-    client: AsyncClient,
-    target: Target,
-    name: str,
-    namespace: str,
-    test: Callable[[Document], bool],
-    *,
-    gone: bool,
-    must_exist: bool,
-) -> None:
-    fields = f"metadata.name={name}"
-    listed = await client.list(target.key, namespace, fields=fields)
-    if not listed.items:
-        if gone:
-            return
-        if must_exist:
-            await client.get(target.key, name, namespace)  # raises if it does not exist
-    if any(test(document) for document in listed.items):
-        return
-    async for event in client.watch(target.key, namespace, fields=fields, revision=listed.revision):
-        if event.type == "DELETED":
-            if gone:
-                return
-        elif test(event.object):
-            return
+async def _existing(client: AsyncClient, target: Target, name: str, namespace: str) -> Document:
+    """Read an object with only the permission to list. Raises ApiError if it does not exist."""
+    listed = await client.list(target.key, namespace, fields=f"metadata.name={name}")
+    return listed.items[0] if listed.items else await client.get(target.key, name, namespace)

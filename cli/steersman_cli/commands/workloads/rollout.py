@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 import click
 
+from steersman._client.rollouts import WORKLOADS, Workload, rollout_state
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
-from steersman.types import DaemonSet, Deployment, StatefulSet
+from steersman.errors import RolloutError
+from steersman.types import Deployment
 from steersman_cli.commands.objects.descriptions.workloads import template_text
 from steersman_cli.commands.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
 from steersman_cli.commands.objects.writes import run_all
 from steersman_cli.commands.workloads.rollout_history import revisions, roll_back
-from steersman_cli.commands.workloads.rollout_status import Workload, rollout_state
 from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.output import print_line, print_rows
 from steersman_cli.framework.session import Session, Target
 
 CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
-KINDS: Final[dict[str, type[Workload]]] = {kind.KIND: kind for kind in (Deployment, StatefulSet, DaemonSet)}
 Step = Callable[[AsyncClient, Workload], Coroutine[Any, Any, None]]
 
 
@@ -53,10 +52,10 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
 
             async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
                 info, (called,) = target.info, target.names
-                if info.kind not in KINDS:
+                if info.kind not in WORKLOADS:
                     named = f'{info.plural} "{called}"'
                     raise click.ClickException(refusal.format(kind=info.kind, name=named))
-                await step(client, await client.get(KINDS[info.kind], called, namespace, timeout=session.timeout))
+                await step(client, await client.get(WORKLOADS[info.kind], called, namespace, timeout=session.timeout))
 
             async def work(client: AsyncClient) -> int:
                 meant = await select_objects(session, client, what, given, unnamed=True)
@@ -103,29 +102,19 @@ def status(watch: bool, timeout: float) -> Step:
     """
 
     async def follow(client: AsyncClient, workload: Workload) -> None:
-        message, done = rollout_state(workload)
-        print_line(message)
-        if done or not watch:
-            return
-        fields = f"metadata.name={workload.name}"
-        async for event in client.watch(type(workload), workload.namespace, fields=fields):
-            if event.type == "DELETED":
-                raise click.ClickException(f'{workload.KIND.lower()} "{workload.name}" was deleted')
-            text, done = rollout_state(event.object)
-            if text != message:
-                print_line(text)
-                message = text
-            if done:
-                return
-
-    async def limited(client: AsyncClient, workload: Workload) -> None:
         try:
-            async with asyncio.timeout(timeout or None):
-                await follow(client, workload)
+            if watch:
+                await client.wait_for_rollout(
+                    type(workload), workload.name, workload.namespace, timeout=timeout or None, on_progress=print_line
+                )
+            else:
+                print_line(rollout_state(workload)[0])
+        except RolloutError as error:
+            raise click.ClickException(str(error)) from None
         except TimeoutError:
             raise click.ClickException("timed out waiting for the condition") from None
 
-    return limited
+    return follow
 
 
 @_command(

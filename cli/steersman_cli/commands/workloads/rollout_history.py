@@ -11,11 +11,11 @@ from typing import Any, Final
 import click
 
 from steersman import selectors
+from steersman._client.rollouts import Workload
 from steersman.client import AsyncClient
 from steersman.manifests import Document
 from steersman.types import Deployment
 from steersman_cli.commands.objects.descriptions.workloads import REVISION
-from steersman_cli.commands.workloads.rollout_status import Workload
 from steersman_cli.framework.session import program
 from steersman_common.changes import LAST_APPLIED
 

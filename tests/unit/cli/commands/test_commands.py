@@ -6,6 +6,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from steersman._client.rollouts import rollout_state
 from steersman._mergepatch import create_merge_patch, merge_patch
 from steersman.client import ObjectList
 from steersman.types import DaemonSet, Deployment, StatefulSet
@@ -15,7 +16,7 @@ from steersman_cli.commands.containers import exec as exec_command
 from steersman_cli.commands.objects import discovery, label, wait
 from steersman_cli.commands.objects import set as set_command
 from steersman_cli.commands.objects.descriptions import description
-from steersman_cli.commands.workloads import autoscale, rollout_status
+from steersman_cli.commands.workloads import autoscale
 from steersman_cli.framework import durations, output
 from steersman_cli.framework.arguments import reorder_arguments
 from steersman_cli.main import run, steer
@@ -188,7 +189,7 @@ def deployment(**status: int) -> Deployment:
     ],
 )
 def test_rollout_status_says_how_far_it_is(status: dict[str, int], message: str, done: bool) -> None:
-    text, finished = rollout_status.rollout_state(deployment(**status))
+    text, finished = rollout_state(deployment(**status))
     assert message in text
     assert finished is done
 
@@ -218,7 +219,7 @@ def test_rollout_status_of_a_stateful_set_says_what_it_waits_for(
     observed = {"observedGeneration": 2, **status} if status else {}
     strategy = {"type": "RollingUpdate", "rollingUpdate": spec}
     document = {"metadata": {"name": "db", "generation": 2}, "spec": {"replicas": 3, "updateStrategy": strategy}}
-    assert rollout_status.rollout_state(StatefulSet.from_dict({**document, "status": observed})) == (message, done)
+    assert rollout_state(StatefulSet.from_dict({**document, "status": observed})) == (message, done)
 
 
 @pytest.mark.parametrize(
@@ -231,7 +232,7 @@ def test_rollout_status_of_a_stateful_set_says_what_it_waits_for(
 )
 def test_rollout_status_of_a_daemon_set_counts_nodes(updated: int, available: int, message: str, done: bool) -> None:
     status = {"desiredNumberScheduled": 3, "updatedNumberScheduled": updated, "numberAvailable": available}
-    assert rollout_status.rollout_state(DaemonSet.from_dict({"metadata": {"name": "log"}, "status": status})) == (
+    assert rollout_state(DaemonSet.from_dict({"metadata": {"name": "log"}, "status": status})) == (
         message,
         done,
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 from unittest.mock import AsyncMock, Mock
 
 import msgspec
-import pytest
 
 from steersman.types import Pod
 from steersman_cli.commands.containers import podcontainers
@@ -16,9 +15,9 @@ def ready_pod(name: str, **metadata: str) -> Pod:
     return msgspec.convert({"metadata": {"name": name, **metadata}, "status": status}, Pod)
 
 
-async def test_a_terminating_pod_comes_after_its_replacement(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(podcontainers, "pod_template_owner", AsyncMock(return_value="app=web"))
+async def test_a_terminating_pod_comes_after_its_replacement() -> None:
     old = ready_pod("old", creationTimestamp="2026-01-01T00:00:00Z", deletionTimestamp="2026-01-02T00:00:30Z")
     new = ready_pod("new", creationTimestamp="2026-01-02T00:00:00Z")
-    client = Mock(list=AsyncMock(return_value=Mock(items=[old, new])))
+    client = Mock(list=AsyncMock(return_value=[old, new]))
+    client.get = AsyncMock(return_value={"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}}})
     assert await podcontainers.pods_of(Mock(), client, Mock(), "web") == [new, old]

@@ -24,7 +24,12 @@ async def running(api: Any, name: str, *, ready: bool = True) -> None:
     await api.pod(name, node="n1", app="web")
     conditions = [{"type": "Ready", "status": "True" if ready else "False"}]
     await api.client.patch(
-        "pods", name, {"status": {"phase": "Running", "conditions": conditions}}, "default", subresource="status"
+        "pods",
+        name,
+        {"status": {"phase": "Running", "conditions": conditions}},
+        "default",
+        format="merge",
+        subresource="status",
     )
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import click
-
+from steersman.errors import RolloutError
 from steersman.types import DaemonSet, Deployment, StatefulSet
 
 State = tuple[str, bool]  # the message, and whether the rollout is done
 Workload = Deployment | StatefulSet | DaemonSet
 
+WORKLOADS: dict[str, type[Workload]] = {kind.KIND: kind for kind in (Deployment, StatefulSet, DaemonSet)}
 ONLY_ROLLING = "rollout status is only available for RollingUpdate strategy type"
 
 
@@ -16,7 +16,7 @@ def rollout_state(workload: Workload) -> State:
     """What `rollout status` says of a workload, and whether it is done.
 
     Raises:
-        click.ClickException: its progress deadline passed, or its pods are not replaced by themselves.
+        RolloutError: its progress deadline passed, or its pods are not replaced by themselves.
     """
     match workload:
         case Deployment():
@@ -33,7 +33,7 @@ def _deployment(deployment: Deployment) -> State:
         return "Waiting for deployment spec update to be observed...", False
     progressing = next((c for c in status.conditions if c.type == "Progressing"), None)
     if progressing is not None and progressing.reason == "ProgressDeadlineExceeded":
-        raise click.ClickException(f'deployment "{name}" exceeded its progress deadline')
+        raise RolloutError(f'deployment "{name}" exceeded its progress deadline')
     waiting = f'Waiting for deployment "{name}" rollout to finish: '
     if status.updated_replicas < spec.replicas:
         return f"{waiting}{status.updated_replicas} out of {spec.replicas} new replicas have been updated...", False
@@ -50,7 +50,7 @@ def _deployment(deployment: Deployment) -> State:
 def _stateful_set(sts: StatefulSet) -> State:
     spec, status = sts.spec, sts.status
     if spec.update_strategy.type != "RollingUpdate":
-        raise click.ClickException(ONLY_ROLLING)
+        raise RolloutError(ONLY_ROLLING)
     if status.observed_generation < sts.metadata.generation or not status.observed_generation:
         return "Waiting for statefulset spec update to be observed...", False
     if status.ready_replicas < spec.replicas:
@@ -72,7 +72,7 @@ def _stateful_set(sts: StatefulSet) -> State:
 def _daemon_set(ds: DaemonSet) -> State:
     status, wanted = ds.status, ds.status.desired_number_scheduled
     if ds.spec.update_strategy.type != "RollingUpdate":
-        raise click.ClickException(ONLY_ROLLING)
+        raise RolloutError(ONLY_ROLLING)
     if status.observed_generation < ds.metadata.generation:
         return "Waiting for daemon set spec update to be observed...", False
     waiting = f'Waiting for daemon set "{ds.name}" rollout to finish: '

@@ -1,0 +1,128 @@
+"""The state and the argument types that all calls of the client share."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import warnings
+from collections.abc import (
+    Callable,
+)
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any
+
+from steersman._objects import (
+    Typed,
+    decode,
+    decode_all,
+    encode_json,
+)
+from steersman.clock import Entropy, SystemEntropy
+from steersman.manifests import Document
+from steersman.transport import Transport
+from steersman.v1 import objects_pb2 as pb
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeVar
+
+    # In `kind: type[K] | str`, a string leaves K unsolved, so the result is a Document.
+    K = TypeVar("K", bound=Typed | Document, default=Document)
+else:  # defaults need Python 3.13
+    from typing import TypeVar
+
+    K = TypeVar("K")
+
+Kind = type[Any] | str
+
+# The blocking client collects warnings here, because its caller's stack is in another thread.
+deferred_warnings: ContextVar[list[str] | None] = ContextVar("deferred_warnings", default=None)
+
+
+def type_of(kind: Kind) -> pb.Type:
+    """Convert a class or a string to the API's type identifier.
+
+    A string may be a kind, plural, singular or short name, optionally with `.group`, or `group/version/kind`.
+    """
+    if not isinstance(kind, str):
+        if not hasattr(kind, "KIND"):
+            raise TypeError(f'kind must be a class such as Pod or a name such as "pods", not {kind!r}')
+        return pb.Type(api_version=kind.API_VERSION, kind=kind.KIND)
+    head, slash, tail = kind.rpartition("/")
+    if slash:
+        return pb.Type(api_version=head, kind=tail) if tail[:1].isupper() else pb.Type(api_version=head, resource=tail)
+    return pb.Type(kind=kind) if kind[:1].isupper() else pb.Type(resource=kind)
+
+
+def encode(obj: Typed | Document) -> bytes:
+    """Encode an object as JSON."""
+    return obj.encode() if isinstance(obj, Typed) else encode_json(obj)
+
+
+def warn_caller(message: str) -> None:
+    """Issue a warning at the line that called the client's method."""
+    if (deferred := deferred_warnings.get()) is not None:
+        deferred.append(message)
+    else:
+        warnings.warn(message, stacklevel=3)
+
+
+async def call_back(function: Callable[[Any], object], argument: object) -> Any:
+    """Call a user's function, which may be a coroutine function."""
+    result = function(argument)
+    return await result if inspect.isawaitable(result) else result
+
+
+class ClientBase:
+    def __init__(
+        self,
+        transport: Transport,
+        *,
+        namespace: str = "default",
+        actor: str = "",
+        field_manager: str = "",
+        entropy: Entropy | None = None,
+        lossless: bool = True,
+    ) -> None:
+        self.transport = transport
+        self.namespace = namespace
+        self.lossless = lossless
+        self._actor = actor
+        self._field_manager = field_manager or actor or "steersman"
+        self._entropy = entropy or SystemEntropy()
+
+    async def _objects(self, method: str, request: Any, timeout: float, *, idempotent: bool = True) -> Any:
+        return await self.transport.unary("Objects", method, request, timeout=timeout, idempotent=idempotent)
+
+    def _namespace(self, kind: Kind, namespace: str | None) -> str:
+        if namespace is not None:
+            return namespace
+        return self.namespace if getattr(kind, "NAMESPACED", True) else ""
+
+    def _decode(self, kind: Any, json: bytes) -> Any:
+        return decode(kind, json, self.lossless)
+
+    def _decode_all(self, kind: Any, json: bytes) -> Any:
+        return decode_all(kind, json, self.lossless)
+
+    @property
+    def _is_simulated(self) -> bool:
+        return hasattr(self.transport, "pause")
+
+    def options(self, cause: int = 0, *, dry_run: bool = False, validation: str = "") -> pb.WriteOptions:
+        """Return the options that this client sends with every write."""
+        return pb.WriteOptions(
+            dry_run=dry_run,
+            field_manager=self._field_manager,
+            field_validation=pb.WriteOptions.FieldValidation.Value(validation)
+            if validation
+            else pb.WriteOptions.FIELD_VALIDATION_UNSPECIFIED,
+            cause=pb.Cause(revision=cause, actor=self._actor),
+        )
+
+    async def pause(self, seconds: float) -> bool:
+        """Sleep on the cluster's clock. Returns False if the cluster is a simulation that has stopped changing."""
+        pause = getattr(self.transport, "pause", None)
+        if pause is not None:
+            return bool(await pause(seconds))
+        await asyncio.sleep(seconds)
+        return True

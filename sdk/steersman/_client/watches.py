@@ -1,0 +1,115 @@
+"""Keeps a watch running across broken streams and compactions."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Callable,
+    Iterable,
+)
+from typing import Final
+
+from steersman.clock import Entropy
+from steersman.errors import ApiError
+from steersman.v1 import objects_pb2 as pb
+
+log = logging.getLogger("steersman.client")
+
+RESUME_BACKOFF_S: Final = (0.02, 0.1, 0.3, 1.0)  # between attempts; the last value repeats
+QUIET_FAILURES: Final = 15  # about ten seconds, which is longer than a change of leader
+
+
+class Backoff:
+    """The pauses between the attempts of an operation. Set `failures` to 0 after a success."""
+
+    def __init__(self, entropy: Entropy) -> None:
+        self.failures = 0
+        self._entropy = entropy
+
+    def can_resume(self, error: ApiError) -> bool:
+        """Return whether a watch should be opened again after an error. A long outage is logged once."""
+        if error.reason not in ("ServiceUnavailable", "Timeout", "InternalError", "TooManyRequests"):
+            return False
+        if self.failures == QUIET_FAILURES:
+            log.warning("a watch keeps failing, and is being retried: %s", error)
+        return True
+
+    async def pause(self) -> None:
+        seconds = RESUME_BACKOFF_S[min(self.failures, len(RESUME_BACKOFF_S) - 1)]
+        self.failures += 1
+        await asyncio.sleep(seconds * (0.5 + self._entropy.jitter() / 2))
+
+
+class _Delivered:
+    """The last delivered state of each object, to find what changed while no watch was open."""
+
+    def __init__(self) -> None:
+        # Serialized, because a message would keep its whole response in memory.
+        self._objects: dict[tuple[str, str], bytes] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._objects)
+
+    def record(self, events: Iterable[pb.WatchEvent]) -> None:
+        for event in events:
+            obj = event.object
+            if event.kind == pb.WatchEvent.DELETED:
+                self._objects.pop((obj.namespace, obj.name), None)
+            else:
+                self._objects[obj.namespace, obj.name] = obj.SerializeToString()
+
+    def changes_to(self, current: _Delivered, revision: int) -> list[pb.WatchEvent]:
+        """Return the events that lead to `current`, which is the state at `revision`."""
+        before, after = (
+            {(key, obj.uid): obj for key, data in objects.items() for obj in (pb.Object.FromString(data),)}
+            for objects in (self._objects, current._objects)
+        )
+        events = []
+        for key, obj in before.items():
+            if key not in after:
+                obj.revision = revision
+                obj.ClearField("cause")
+                events.append(pb.WatchEvent(kind=pb.WatchEvent.DELETED, object=obj))
+        for key, obj in after.items():
+            if key not in before:
+                events.append(pb.WatchEvent(kind=pb.WatchEvent.ADDED, object=obj))
+            elif before[key].revision != obj.revision:
+                events.append(pb.WatchEvent(kind=pb.WatchEvent.MODIFIED, object=obj))
+        return events
+
+
+async def resumed_watch(
+    open_stream: Callable[[int], AsyncIterator[pb.WatchResponse]], revision: int, entropy: Entropy, *, resume: bool
+) -> AsyncGenerator[list[pb.WatchEvent], None]:
+    """Yield batches of the events after `revision`. A batch is never empty until the initial state is complete.
+
+    A watch from revision 0 knows every object. If it cannot resume, it lists again and yields the differences.
+    """
+    delivered = _Delivered() if revision == 0 else None
+    backoff = Backoff(entropy)
+    while True:
+        relisted = _Delivered() if delivered and revision == 0 else None
+        try:
+            async for response in open_stream(revision):
+                backoff.failures = 0
+                events = [event for event in response.events if event.kind != pb.WatchEvent.BOOKMARK]
+                if response.synced or revision:
+                    revision = response.revision
+                if delivered is not None:
+                    if relisted is not None:
+                        relisted.record(events)
+                        if not response.synced:
+                            continue
+                        events, relisted = delivered.changes_to(relisted, revision), None
+                    delivered.record(events)
+                if events or response.synced:
+                    yield events
+        except ApiError as error:
+            if resume and error.reason == "Expired" and delivered is not None:
+                revision = 0
+            elif not (resume and backoff.can_resume(error)):
+                raise
+        await backoff.pause()

@@ -1,0 +1,328 @@
+"""Calls that write objects."""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import logging
+import operator
+from collections.abc import (
+    Callable,
+    Iterable,
+)
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, Literal, overload
+
+import msgspec
+
+from steersman._client.base import K, Kind, call_back, encode, type_of, warn_caller
+from steersman._client.batches import Batches, PatchFormat, Propagation
+from steersman._client.results import WriteResult, write_result
+from steersman._client.waits import Waits
+from steersman._client.watches import Backoff
+from steersman._objects import (
+    Typed,
+    decode,
+    dropped_items_warning,
+    lacks_origin,
+    may_drop_items,
+    with_origin,
+)
+from steersman.errors import ApiError
+from steersman.manifests import Document, manifests
+from steersman.transport import DEFAULT_TIMEOUT_S
+from steersman.v1 import objects_pb2 as pb
+
+log = logging.getLogger("steersman.client")
+
+DELETION_TIMEOUT_S: Final = 600.0  # well above a pod's default grace period
+
+
+class Writes(Waits, Batches):
+    @overload
+    async def create(
+        self, obj: Document, *, namespace: str = ..., cause: int = ..., dry_run: bool = ..., timeout: float = ...
+    ) -> Document: ...
+    @overload
+    async def create(
+        self, obj: K, *, namespace: str = ..., cause: int = ..., dry_run: bool = ..., timeout: float = ...
+    ) -> K: ...
+    async def create(
+        self,
+        obj: Typed | Document,
+        *,
+        namespace: str = "",
+        cause: int = 0,
+        dry_run: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> Any:
+        """Create an object, and return it as stored. Raises ApiError `AlreadyExists` if the name is taken."""
+        request = pb.CreateRequest(
+            object=pb.Object(json=encode(obj)),
+            namespace=namespace or self.namespace,
+            options=self.options(cause, dry_run=dry_run),
+        )
+        response = await self._objects("Create", request, timeout, idempotent=False)
+        return self._stored(_kind_of(obj), response)
+
+    @overload
+    async def update(
+        self, obj: Document, *, subresource: str = ..., cause: int = ..., dry_run: bool = ..., timeout: float = ...
+    ) -> Document: ...
+    @overload
+    async def update(
+        self, obj: K, *, subresource: str = ..., cause: int = ..., dry_run: bool = ..., timeout: float = ...
+    ) -> K: ...
+    async def update(
+        self,
+        obj: Typed | Document,
+        *,
+        subresource: str = "",
+        cause: int = 0,
+        dry_run: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> Any:
+        """Replace an object. Raises ApiError `Conflict` if its resourceVersion is out of date."""
+        body: Any = obj
+        if self.lossless and lacks_origin(body):
+            try:
+                body = with_origin(
+                    body, (await self._read(type(body), body.name, body.namespace or None, timeout)).json
+                )
+            except ApiError as error:
+                if error.reason not in ("Forbidden", "NotFound"):
+                    raise
+        request = pb.UpdateRequest(
+            object=pb.Object(json=encode(body), namespace=self.namespace),
+            subresource=subresource,
+            options=self.options(cause, dry_run=dry_run),
+        )
+        return self._stored(_kind_of(obj), await self._objects("Update", request, timeout))
+
+    async def modify(
+        self,
+        kind: type[K] | str,
+        name: str,
+        change: Callable[[K], object],
+        namespace: str | None = None,
+        *,
+        subresource: Literal["", "status"] = "",
+        dry_run: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> K:
+        """Read an object, call `change` with it, write it back, and return it as stored.
+
+        `change` edits the object in place and returns None, or returns an edited copy. If someone else writes the
+        object in between, all three steps are repeated. ApiError `Conflict` is raised only after `timeout` seconds.
+        """
+        loop, backoff = asyncio.get_running_loop(), Backoff(self._entropy)
+        deadline = loop.time() + timeout
+        while True:
+            current = await self._read(kind, name, namespace, timeout)
+            obj = decode(kind, current.json, lossless=True)
+            result = await call_back(change, obj)
+            request = pb.UpdateRequest(
+                object=pb.Object(json=_encode_edited(obj if result is None else result, current)),
+                subresource=subresource,
+                options=self.options(dry_run=dry_run),
+            )
+            try:
+                # If a lost response were retried, the write would conflict with itself, and `change` would apply twice.
+                return self._stored(kind, await self._objects("Update", request, timeout, idempotent=False))
+            except ApiError as error:
+                if error.reason != "Conflict" or loop.time() >= deadline:
+                    raise
+            await backoff.pause()
+
+    async def apply(
+        self,
+        manifest: str | bytes | Path | Typed | Document | Iterable[Any],
+        *,
+        namespace: str = "",
+        dry_run: bool = False,
+        validation: str = "",
+        server_side: bool = False,
+        force: bool = False,
+        field_manager: str = "",
+        check: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> builtins.list[WriteResult]:
+        """Create or update the objects in a manifest, in the manifest's order.
+
+        Returns a result for each object, including failures. With `check`, the first failure is raised instead, and
+        the objects after it are not applied.
+
+        `manifest` is YAML or JSON text, the `Path` of a file, an object, or several objects. `validation` says how to
+        treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With `server_side`, the applied fields belong
+        to `field_manager`, and changing another manager's field is a `Conflict` unless `force` is set.
+
+        Raises:
+            ValueError: the manifest does not consist of YAML or JSON objects.
+        """
+        if isinstance(manifest, Path):
+            manifest = await asyncio.to_thread(manifest.read_bytes)
+        results = []
+        for document in manifests(manifest):
+            options = self.options(dry_run=dry_run, validation=validation)
+            options.field_manager = field_manager or options.field_manager
+            request = pb.ApplyRequest(
+                object=pb.Object(json=encode(document)),
+                namespace=namespace or self.namespace,
+                options=options,
+                server_side=server_side,
+                force=force,
+            )
+            try:
+                results.append(write_result(await self._objects("Apply", request, timeout)))
+            except ApiError as error:
+                if check:
+                    raise
+                results.append(WriteResult("", None, (), error))
+        return results
+
+    async def patch(
+        self,
+        kind: type[K] | str,
+        name: str,
+        patch: Any,
+        namespace: str | None = None,
+        *,
+        format: PatchFormat | None = None,  # noqa: A002 - the wire's name
+        subresource: str = "",
+        cause: int = 0,
+        dry_run: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> K:
+        """Patch an object, and return it as stored.
+
+        The format "strategic" merges list items by their key, such as containers by name. "merge" replaces each list
+        that the patch contains, and "json" takes a list of operations (RFC 6902). The default is a merge patch, with a
+        warning if it removes anything that a strategic patch would keep.
+        """
+        request = self.patch_request(
+            kind,
+            name,
+            patch,
+            namespace,
+            format=format or "merge",
+            subresource=subresource,
+            cause=cause,
+            dry_run=dry_run,
+        )
+        preview = b""
+        if format is None and self.lossless and may_drop_items(patch):
+            strategic = self.patch_request(
+                kind, name, patch, namespace, format="strategic", subresource=subresource, dry_run=True
+            )
+            with suppress(ApiError):  # custom resources have no strategic patches
+                preview = (await self._objects("Patch", strategic, timeout)).object.json
+        response = await self._objects("Patch", request, timeout)
+        if preview and (warning := dropped_items_warning(patch, preview, response.object.json)):
+            warn_caller(warning)
+        return self._stored(kind, response)
+
+    async def scale(
+        self,
+        kind: Kind,
+        name: str,
+        replicas: int,
+        namespace: str | None = None,
+        *,
+        current_replicas: int | None = None,
+        dry_run: bool = False,
+        timeout: float = DEFAULT_TIMEOUT_S,
+    ) -> None:
+        """Set a workload's number of replicas. Raises ApiError `Conflict` if `current_replicas` does not match."""
+        request = await scale_request(self, kind, name, replicas, namespace, current_replicas, timeout)
+        request.options.dry_run = dry_run
+        await self._objects("Patch", request, timeout)
+
+    async def delete(
+        self,
+        kind: Kind,
+        name: str,
+        namespace: str | None = None,
+        *,
+        propagation: Propagation = "",
+        grace: int | None = None,
+        uid: str = "",
+        revision: int = 0,
+        cause: int = 0,
+        dry_run: bool = False,
+        timeout: float | None = None,
+        wait: bool = False,
+    ) -> WriteResult:
+        """Delete an object. The outcome is DELETING while finalizers or a grace period delay the deletion.
+
+        With `wait`, the call returns when the object is gone, or raises TimeoutError. `timeout` defaults to 30 seconds
+        for the request, and 10 minutes for the wait. `uid` and `revision` are preconditions, and `grace` is in seconds.
+        """
+        request = self.delete_request(
+            kind,
+            name,
+            namespace,
+            propagation=propagation,
+            grace=grace,
+            uid=uid,
+            revision=revision,
+            cause=cause,
+            dry_run=dry_run,
+        )
+        result = write_result(await self._objects("Delete", request, DEFAULT_TIMEOUT_S if timeout is None else timeout))
+        if not wait or dry_run or result.outcome != "DELETING" or result.object is None:
+            return result
+        await self.wait_for_deletion(
+            kind, name, namespace, uid=result.object.uid, timeout=timeout or DELETION_TIMEOUT_S
+        )
+        return WriteResult("DELETED", result.object, result.warnings)
+
+    async def _read(self, kind: Kind, name: str, namespace: str | None, timeout: float) -> pb.Object:
+        request = pb.GetRequest(type=type_of(kind), namespace=self._namespace(kind, namespace), name=name)
+        return (await self._objects("Get", request, timeout)).object
+
+    def _stored(self, kind: Kind, response: pb.WriteResponse) -> Any:
+        """Return the object of a write's response, and log the server's warnings."""
+        for warning in response.warnings if self.lossless else ():
+            log.warning("Warning: %s", warning)
+        return self._decode(kind, response.object.json)
+
+
+async def scale_request(
+    client: Writes,
+    kind: Kind,
+    name: str,
+    replicas: int,
+    namespace: str | None,
+    current_replicas: int | None,
+    timeout: float,
+) -> pb.PatchRequest:
+    """Build the patch of a workload's scale. Raises ApiError `Conflict` if `current_replicas` does not match."""
+    patch: Document = {"spec": {"replicas": operator.index(replicas)}}  # None would scale to zero
+    if current_replicas is not None:
+        request = pb.GetRequest(
+            type=type_of(kind), namespace=namespace or client.namespace, name=name, subresource="scale"
+        )
+        scale = msgspec.json.decode(
+            (await client.transport.unary("Objects", "Get", request, timeout=timeout)).object.json
+        )
+        if (actual := scale.get("spec", {}).get("replicas", 0)) != current_replicas:
+            raise ApiError("Conflict", f"Expected replicas to be {current_replicas}, was {actual}")
+        patch["metadata"] = {"resourceVersion": scale["metadata"]["resourceVersion"]}
+    return client.patch_request(kind, name, patch, namespace, subresource="scale")
+
+
+def _kind_of(obj: Typed | Document) -> Kind:
+    """Return the kind that decodes a response in the same form as `obj`."""
+    return type(obj) if isinstance(obj, Typed) else ""
+
+
+def _encode_edited(obj: Any, current: pb.Object) -> bytes:
+    """Encode the result of a `modify` function. Anything but the object that was read would overwrite it blindly."""
+    if isinstance(obj, dict | Typed):
+        json = encode(with_origin(obj, current.json) if lacks_origin(obj) else obj)
+        if msgspec.json.decode(json).get("metadata", {}).get("resourceVersion") == str(current.revision):
+            return json
+    raise TypeError(
+        "the function passed to modify() must return None or the whole object, and keep its resourceVersion"
+    )
