@@ -40,21 +40,21 @@ def _manifest_of(obj: KubeObject | Resource) -> Document:
 
 
 def parsed_text(text: str, repeated: list[str] | None = None) -> list[Any]:
-    """The values of YAML or JSON text; `repeated` as for `goyaml.documents`. Raises ValueError."""
+    """Parse YAML or JSON text into its documents. `repeated` is as in `goyaml.documents`. Raises ValueError."""
     text = text.removeprefix("\ufeff")
     try:
         if text.lstrip().startswith("{"):
-            found = _json_documents(text, repeated)
-            if found is not None:
-                return found
+            parsed = _json_documents(text, repeated)
+            if parsed is not None:
+                return parsed
         return list(documents(text, repeated))
     except YamlTextError as error:
         raise ValueError(f"not YAML or JSON: {error}") from None
 
 
 def flattened(loaded: Iterable[Any]) -> list[Document]:
-    """Documents with the items of lists in place of the lists. Raises ValueError."""
-    found: list[Document] = []
+    """Replace each List by its items. Raises ValueError if a document is not an object."""
+    objects: list[Document] = []
     for document in loaded:
         if not isinstance(document, dict):
             raise ValueError(
@@ -62,37 +62,37 @@ def flattened(loaded: Iterable[Any]) -> list[Document]:
             )
         kind, items = str(document.get("kind", "")), document.get("items", ())
         if kind.endswith("List") and (items is None or isinstance(items, list)):
-            found.extend(flattened(_typed(item, kind, document.get("apiVersion")) for item in items or ()))
+            objects.extend(flattened(_typed(item, kind, document.get("apiVersion")) for item in items or ()))
         else:
-            found.append(document)
-    return found
+            objects.append(document)
+    return objects
 
 
 def _typed(item: Any, kind: str, version: Any) -> Any:
-    """An item of a list with the kind that the list implies: ConfigMapList holds ConfigMaps."""
+    """Give a list item the kind that its list implies: a ConfigMapList holds ConfigMaps."""
     if kind == "List" or not isinstance(item, dict) or item.get("kind") or item.get("apiVersion"):
         return item
     return {**item, "apiVersion": version, "kind": kind.removesuffix("List")}
 
 
 def _json_documents(text: str, repeated: list[str] | None) -> list[Any] | None:
-    """The JSON objects that follow one another; None: it is not JSON, and may be YAML. Raises YamlTextError."""
-    twice: list[str] = []
+    """Parse consecutive JSON objects. Return None if the text is not JSON and may be YAML. Raises YamlTextError."""
+    duplicates: list[str] = []
 
     def unique(pairs: list[tuple[str, Any]]) -> Document:
-        made = dict(pairs)
-        if len(made) < len(pairs):
-            twice.extend(name for name, count in Counter(name for name, _ in pairs).items() if count > 1)
-        return made
+        mapping = dict(pairs)
+        if len(mapping) < len(pairs):
+            duplicates.extend(name for name, count in Counter(name for name, _ in pairs).items() if count > 1)
+        return mapping
 
     decoder = json.JSONDecoder(
         object_pairs_hook=unique, parse_int=number, parse_float=number, parse_constant=_no_number
     )
-    found, at = [], _after_space(text, 0)
+    values, at = [], _after_space(text, 0)
     try:
         while at < len(text):
             value, end = decoder.raw_decode(text, at)
-            found.append(value)
+            values.append(value)
             at = _after_space(text, end)
     except json.JSONDecodeError as error:
         wrong = _after_space(text, error.pos)
@@ -101,14 +101,14 @@ def _json_documents(text: str, repeated: list[str] | None) -> list[Any] | None:
         return None
     except RecursionError:
         return None
-    if twice and repeated is None:
-        raise YamlTextError(f"duplicate key {twice[0]!r}")
+    if duplicates and repeated is None:
+        raise YamlTextError(f"duplicate key {duplicates[0]!r}")
     if repeated is not None:
-        repeated.extend(f"duplicate key {name!r}; the last value is used" for name in twice)
+        repeated.extend(f"duplicate key {name!r}; the last value is used" for name in duplicates)
     if _SURROGATE.search(text):  # a lone surrogate becomes the replacement character, as in Go
-        whole = json.dumps(found, ensure_ascii=False).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
-        return list(json.loads(whole))
-    return found
+        repaired = json.dumps(values, ensure_ascii=False).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+        return list(json.loads(repaired))
+    return values
 
 
 def _no_number(word: str) -> Any:

@@ -72,7 +72,7 @@ class JobSpec(View, frozen=True):
 
 
 class UncountedTerminatedPods(View, frozen=True):
-    """Uids of pods that ended and are not in the counts yet."""
+    """The UIDs of terminated pods that are not counted yet."""
 
     succeeded: tuple[str, ...] = ()
     failed: tuple[str, ...] = ()
@@ -94,7 +94,7 @@ class JobStatus(View, frozen=True):
     conditions: tuple[Condition, ...] = ()
 
     def holds(self, condition: str) -> bool:
-        """Whether the condition is there and True."""
+        """Return whether the condition exists and is True."""
         return any(c.type == condition and c.status == "True" for c in self.conditions)
 
     @property

@@ -129,7 +129,7 @@ class Node(KubeObject, frozen=True):
         return condition is not None and condition.status == "True"
 
 
-# --- Pod: what it should be -------------------------------------------------------------------------------------
+# --- Pod spec ---
 
 
 class KeyToPath(View, frozen=True):
@@ -186,7 +186,7 @@ class DownwardAPIVolumeSource(View, frozen=True):
 
 
 class ImageVolumeSource(View, frozen=True):
-    """The files of an image; pull_policy as a container's."""
+    """A volume with the files of an image. `pull_policy` works as it does for a container."""
 
     reference: str = ""
     pull_policy: str = ""
@@ -325,7 +325,7 @@ class LifecycleHandler(View, frozen=True):
 class Lifecycle(View, frozen=True):
     post_start: LifecycleHandler | None = None
     pre_stop: LifecycleHandler | None = None
-    stop_signal: str = ""  # instead of the image's
+    stop_signal: str = ""  # overrides the image's stop signal
 
 
 class Capabilities(View, frozen=True):
@@ -380,7 +380,7 @@ class PodSecurityContext(View, frozen=True):
     supplemental_groups: tuple[int, ...] = ()
     sysctls: tuple[dict[str, str], ...] = ()
     seccomp_profile: SeccompProfile | None = None
-    supplemental_groups_policy: str = "Merge"  # or Strict: without those of the image's /etc/group
+    supplemental_groups_policy: str = "Merge"  # or Strict, which ignores the image's /etc/group
     fs_group_change_policy: str = "Always"  # or OnRootMismatch
     app_armor_profile: AppArmorProfile | None = None
     se_linux_options: SELinuxOptions | None = None
@@ -429,8 +429,8 @@ class Container(View, frozen=True):
     stdin: bool = False
     stdin_once: bool = False
     tty: bool = False
-    restart_policy: str | None = None  # before the pod's; "Always" on an init container makes it a sidecar (KEP-753)
-    target_container_name: str = ""  # of an ephemeral container: whose processes it sees
+    restart_policy: str | None = None  # overrides the pod's; "Always" makes an init container a sidecar (KEP-753)
+    target_container_name: str = ""  # the container whose PID namespace an ephemeral container joins
     resize_policy: tuple[ContainerResizePolicy, ...] = ()
     volume_devices: tuple[VolumeDevice, ...] = ()
     restart_policy_rules: tuple[ContainerRestartRule, ...] = ()
@@ -550,7 +550,7 @@ class PodSpec(View, frozen=True):
     os: PodOS | None = None
 
 
-# --- Pod: what it is --------------------------------------------------------------------------------------------
+# --- Pod status ---
 
 
 class ContainerStateWaiting(View, frozen=True):
@@ -594,8 +594,8 @@ class ContainerStatus(View, frozen=True, omit_defaults=False):
     state: ContainerState = field(default_factory=ContainerState)
     last_state: ContainerState = field(default_factory=ContainerState)
     started: bool | UnsetType = UNSET
-    allocated_resources: dict[str, IntOrString] | UnsetType = UNSET  # what its node has promised it
-    resources: ResourceRequirements | UnsetType = UNSET  # what it runs with
+    allocated_resources: dict[str, IntOrString] | UnsetType = UNSET  # reserved by the node
+    resources: ResourceRequirements | UnsetType = UNSET  # currently in effect
     allocated_resources_status: tuple[dict[str, Any], ...] | UnsetType = UNSET  # its devices, and their health
 
 
@@ -654,7 +654,7 @@ class Pod(KubeObject, frozen=True):
 
     @property
     def finished(self) -> bool:
-        """Whether the pod ran to its end and will never run again."""
+        """Whether the pod has terminated and will never run again."""
         return self.status.phase in ("Succeeded", "Failed")
 
 
@@ -725,7 +725,7 @@ class LoadBalancerIngress(View, frozen=True):
 
     ip: str = ""
     hostname: str = ""
-    ip_mode: str = "VIP"  # "Proxy": what is sent there goes through somebody else first, also from inside the cluster
+    ip_mode: str = "VIP"  # "Proxy": traffic goes through the load balancer, even from inside the cluster
     ports: tuple[PortStatus, ...] = ()
 
 

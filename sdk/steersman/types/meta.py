@@ -2,8 +2,8 @@
 
 A view is an immutable struct with the fields that Steersman's own code reads. `steersman.models` has complete, mutable
 classes. A view that a client has read keeps its JSON, so writing the view back preserves all other fields.
-Attributes are snake_case, the wire is camelCase; a `list` of the wire is a `tuple` here, an absent field has its
-default. `T.decode(json)` raises `msgspec.ValidationError` with the JSON path of what does not fit.
+Attributes are snake_case, JSON arrays are tuples, and an absent field has its default.
+`decode` raises `msgspec.ValidationError` with the JSON path of an invalid value.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class View(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True
 
     @classmethod
     def from_dict(cls, document: dict[str, Any]) -> Self:
-        """View a parsed JSON document."""
+        """Create a view from a parsed JSON document."""
         return msgspec.convert(document, cls)
 
     def to_dict(self) -> dict[str, Any]:
@@ -133,7 +133,7 @@ class KubeObject(_WithOrigin, frozen=True):
 
     @property
     def deleting(self) -> bool:
-        """Whether deletion was asked for and finalizers or the grace period hold the object."""
+        """Whether the object is terminating: finalizers or a grace period delay its deletion."""
         return self.metadata.deletion_timestamp is not None
 
     def to_dict(self) -> dict[str, Any]:

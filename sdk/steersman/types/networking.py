@@ -70,4 +70,4 @@ class PodPeer(KubeObject, frozen=True):
     PLURAL: ClassVar[str] = "podpeers"
 
     address: str = ""
-    ports: tuple[ContainerPort, ...] = ()  # those that have a name
+    ports: tuple[ContainerPort, ...] = ()  # named ports only

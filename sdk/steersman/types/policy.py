@@ -11,7 +11,7 @@ from steersman.types.meta import Condition, KubeObject, LabelSelector, View
 
 
 class DisruptionBudgetSpec(View, frozen=True):
-    """Of `min_available` and `max_unavailable`, a number or a percentage, one is set at most."""
+    """A disruption budget. At most one of `min_available` and `max_unavailable` is set, as a number or a percentage."""
 
     selector: LabelSelector | None = None
     min_available: IntOrString | None = None

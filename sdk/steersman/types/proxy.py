@@ -1,13 +1,12 @@
 """Typed views of the configuration of the nodes' proxies: ports, hosts, routes and where requests go.
 
-The control plane makes these documents from Ingresses and from the Gateway API's objects (`control/ingress`), and each
-node's agent turns them into its proxy's configuration (`node/envoy`). They name Services and Secrets; what is behind
-those each node knows by itself.
+The control plane builds these documents from Ingresses and Gateway API objects (`control/ingress`), and each agent
+turns them into its proxy's configuration (`node/envoy`). They refer to Services and Secrets, which each node resolves.
 
-    ProxyPorts   one document: every port with its chains, and the names of all hosts; a host that it does not name is gone
-    ProxyHost    the routes of one domain in one table of routes, in the order in which they are tried
+    ProxyPorts   a single document with all ports, their chains, and the names of all hosts that exist
+    ProxyHost    the routes of one domain in one route table, in matching order
 
-Times are in seconds; 0 means that there is no bound.
+Times are in seconds, and 0 means no limit.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ class PathMatch(View, frozen=True):
 
 
 class RequestMatch(View, frozen=True):
-    """Which requests a route is for: all of these must match."""
+    """The conditions that a request must all meet to match a route."""
 
     path: PathMatch = field(default_factory=PathMatch)
     method: str = ""
@@ -87,7 +86,7 @@ class Backend(View, frozen=True):
     """The endpoints of a Service's port, or another server.
 
     Attributes:
-        service: "namespace/name"; "" and no address: a reference that leads nowhere, answered by 500.
+        service: "namespace/name". Without a Service or an address, the reference is invalid and requests get a 500.
         port: the Service's port, by number or by name.
         address: "host:port" of a server that is no Service.
         weight: its share of the requests.
@@ -152,7 +151,7 @@ class Rewrite(View, frozen=True):
 
 
 class Retries(View, frozen=True):
-    """How often a request is tried again, for which answers, and how long to wait before."""
+    """A retry policy: the number of attempts, the status codes to retry, and the back-off."""
 
     attempts: int = 1
     codes: tuple[int, ...] = ()
@@ -162,7 +161,7 @@ class Retries(View, frozen=True):
 
 
 class Mirror(View, frozen=True):
-    """A backend that gets a copy of this many requests per million; its answers are dropped."""
+    """A backend that receives a copy of a share of the requests, given per million. Its responses are discarded."""
 
     backend: Backend
     per_million: int = 1_000_000
@@ -200,7 +199,7 @@ class CrossOrigin(View, frozen=True):
 
 
 class RateLimit(View, frozen=True):
-    """How many requests one client's address may make in so many seconds, and how many at once beyond that."""
+    """A rate limit for each client address: the requests per period, and the burst."""
 
     requests: int
     seconds: int = 1
@@ -236,13 +235,13 @@ class BasicAuth(View, frozen=True):
 
 
 class Route(View, frozen=True):
-    """What happens to requests that match. `name` ("ingress/namespace/name") is what metrics and the access log say."""
+    """The handling of matching requests. `name` ("ingress/namespace/name") appears in metrics and in the access log."""
 
     name: str
     match: RequestMatch = field(default_factory=RequestMatch)
     backends: tuple[Backend, ...] = ()
     redirect: Redirect | None = None
-    status: int = 0  # answered by the proxy itself
+    status: int = 0  # a direct response from the proxy
     rewrite: Rewrite | None = None
     request_headers: HeaderChanges | None = None
     response_headers: HeaderChanges | None = None
@@ -253,14 +252,14 @@ class Route(View, frozen=True):
     mirrors: tuple[Mirror, ...] = ()
     hash_by: tuple[HashBy, ...] = ()
     cors: CrossOrigin | None = None
-    allowed: tuple[str, ...] = ()  # address blocks of clients; none: all
+    allowed: tuple[str, ...] = ()  # client CIDRs; empty allows all
     denied: tuple[str, ...] = ()
     limits: tuple[RateLimit, ...] = ()
     external_auth: ExternalAuth | None = None
     basic_auth: BasicAuth | None = None
     max_body: int = 0  # bytes
-    max_connections: int = 0  # requests in flight at a time, of one client's address
-    body: str = ""  # of the proxy's own answer, with `status`
+    max_connections: int = 0  # concurrent requests per client address
+    body: str = ""  # of the direct response
     merge_slashes: bool = False  # repeated and percent-encoded slashes match a slash of the path
     uid: str = ""  # of the object, for events about it
 
@@ -276,12 +275,12 @@ class ClientValidation(View, frozen=True):
 
 
 class Chain(View, frozen=True):
-    """Connections of one port that are treated alike.
+    """A filter chain: the settings for a subset of a port's connections.
 
     Attributes:
-        name: its own within the port.
-        server_names: which names clients ask for (TLS); none: all that no other chain names.
-        tls: whether TLS ends here. Without `certificates` the proxy presents a self-signed one.
+        name: unique within the port.
+        server_names: the SNI names to match. Empty matches all names that no other chain has.
+        tls: whether the proxy terminates TLS. Without `certificates`, it presents a self-signed certificate.
         certificates: Secrets, "namespace/name".
         table: the table of routes for HTTP; "": connections are passed on to `backends` as they are.
         listener: the domain of the Gateway's listener, which routes can match in the header `LISTENER_HEADER`.
@@ -298,7 +297,7 @@ class Chain(View, frozen=True):
 
 
 class ClientSettings(View, frozen=True):
-    """What a port believes about its clients.
+    """The sources of client addresses and forwarding headers that a port trusts.
 
     Attributes:
         proxy_protocol: whether connections may begin with a PROXY protocol header.

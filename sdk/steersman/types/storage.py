@@ -26,7 +26,7 @@ class SecretReference(View, frozen=True):
 
 
 class CSIVolumeSource(View, frozen=True):
-    """A volume of a driver (CSI)."""
+    """A volume that a CSI driver provides."""
 
     driver: str = ""
     volume_handle: str = ""
@@ -110,7 +110,9 @@ class ClaimStatus(View, frozen=True):
     def grows_on_node(self) -> bool:
         """Whether the volume was made larger, and its node has to expand it too."""
         step = self.allocated_resource_statuses.get("storage", "")
-        pending = any(one.type == "FileSystemResizePending" and one.status == "True" for one in self.conditions)
+        pending = any(
+            condition.type == "FileSystemResizePending" and condition.status == "True" for condition in self.conditions
+        )
         return pending or step in ("NodeResizePending", "NodeResizeInProgress")
 
 
