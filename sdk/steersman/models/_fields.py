@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import binascii
 import sys
+from collections.abc import Callable
 from datetime import UTC, datetime
 from enum import Enum
-from functools import cached_property
+from functools import cached_property, lru_cache
 from types import NoneType, SimpleNamespace, UnionType
 from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
@@ -14,6 +15,8 @@ import msgspec
 
 ABSENT: Final[dict[str, Any]] = {}  # the source of a model that stands for an unset field; compared by identity
 SCALARS: Final = (str, int, float, bool)
+_Unparsed = dict[str, msgspec.Raw] | None
+parse_shallow: Final[Callable[[Any], Any]] = msgspec.json.Decoder(_Unparsed | list[_Unparsed]).decode
 
 
 def field(*, default: Any = None, name: str = "", required: bool = False, column: str = "", **schema: Any) -> Any:
@@ -67,11 +70,21 @@ class Field:
             return ""
         return base() if base in (*SCALARS, list, dict) else ABSENT if is_model(base) else None
 
+    @cached_property
+    def _parse(self) -> Callable[[msgspec.Raw], Any]:
+        """The parser for the field's JSON. It leaves the fields of nested models unparsed."""
+        base, arguments = split(self.hint)
+        return parse_shallow if is_model(arguments[0] if base is list else base) else msgspec.json.decode
+
+    def source(self, model: Any) -> Any:
+        """Return the JSON value that was last read or assigned, or None."""
+        source = model._source.get(self.key)
+        return self._parse(source) if type(source) is msgspec.Raw else source
+
     def __get__(self, model: Any, owner: type) -> Any:
         if model is None:
             return self
-        source = model._source.get(self.key)
-        if source is None:
+        if (source := self.source(model)) is None:
             source = self.unset
         value = load(self.hint, source)
         return model.__dict__.setdefault(self.name, value) if isinstance(source, (dict, list)) else value
@@ -87,6 +100,7 @@ def is_model(hint: Any) -> bool:
     return hasattr(hint, "_wrap")
 
 
+@lru_cache(maxsize=4096)
 def split(hint: Any) -> tuple[Any, Any]:
     """Return a type without its parameters and without `| None`, and its parameters."""
     base, arguments = get_origin(hint) or hint, get_args(hint)

@@ -1,7 +1,8 @@
 """The base class of all models: a JSON object with typed attributes.
 
-A model keeps the parsed JSON that it was read from in `_source`, which is replaced but never changed in place. Writing
-starts from that source, so unknown fields and the spelling of untouched values survive.
+A model keeps the JSON that it was read from in `_source`, which is replaced but never changed in place. Its values
+can be `msgspec.Raw`, which are parsed on first access. Writing starts from that source,
+so unknown fields and the spelling of untouched values survive.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Self, dataclass_transform
 
 import msgspec
 
-from steersman.models._fields import ABSENT, Field, dump, field, load, split
+from steersman.models._fields import ABSENT, Field, dump, field, load, parse_shallow, split
 
 
 @dataclass_transform(kw_only_default=True)
@@ -61,12 +62,13 @@ class Model:
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
         """Decode a JSON object."""
-        return cls._wrap(msgspec.json.decode(data, type=dict))
+        return cls._wrap(parse_shallow(data))
 
     @classmethod
     def decode_all(cls, data: bytes | str) -> tuple[Self, ...]:
         """Decode a JSON array of objects."""
-        return tuple(map(cls._wrap, msgspec.json.decode(data, type=list[dict[str, Any]])))
+        # Each item is copied, so that keeping one model does not keep the whole response in memory.
+        return tuple(cls.decode(bytes(item)) for item in msgspec.json.decode(data, type=list[msgspec.Raw]))
 
     @classmethod
     def from_dict(cls, document: dict[str, Any]) -> Self:
@@ -75,20 +77,20 @@ class Model:
 
     def to_dict(self) -> dict[str, Any]:
         """Return a new document that consists of JSON values only."""
+        return msgspec.json.decode(self.encode())
+
+    def encode(self) -> bytes:
+        """Return the document as JSON."""
         changes = {}
         for name, value in tuple(self.__dict__.items()):
             if (spec := self._fields.get(name)) is None:
                 continue
-            source, current = self._source.get(spec.key), spec.dump(value)
+            source, current = spec.source(self), spec.dump(value)
             still_unset = source is None and current == spec.unset
             same_times = datetime in split(spec.hint)[1] and value == load(spec.hint, source)  # keep their spelling
             if not still_unset and not same_times:
                 changes[spec.key] = current
-        return msgspec.to_builtins(self._source | changes)
-
-    def encode(self) -> bytes:
-        """Return the document as JSON."""
-        return msgspec.json.encode(self.to_dict())
+        return msgspec.json.encode(self._source | changes)
 
     def copy(self) -> Self:
         """Return a deep copy."""
@@ -149,7 +151,7 @@ class Model:
         return key in self._source or key in self.to_dict()
 
     def __bool__(self) -> bool:
-        return self._source is not ABSENT or bool(Model.to_dict(self))
+        return self._source is not ABSENT or bool(self.to_dict())
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Model) and type(other) is type(self) and self.to_dict() == other.to_dict()
