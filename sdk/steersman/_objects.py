@@ -7,8 +7,8 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from steersman.models import _model
 from steersman.models._base import Resource
-from steersman.models._model import encode_json as encode_json  # noqa: PLC0414 - marks an export
 from steersman.types._origin import Origin
 from steersman.types.meta import KubeObject
 
@@ -30,6 +30,25 @@ def decode_all(kind: type[Typed] | str, json: bytes, lossless: bool) -> tuple[An
     if lossless and issubclass(kind, KubeObject):
         return tuple(decode(kind, bytes(item), lossless) for item in msgspec.json.decode(json, type=list[msgspec.Raw]))
     return kind.decode_all(json)
+
+
+def encode_json(value: Any) -> bytes:
+    """Encode a document or a patch, which may contain models and views."""
+    json = _model.encode_json(value)
+    return _model.encode_json(_expand_views(value)) if b'"_origin":' in json else json
+
+
+def _expand_views(value: Any) -> Any:
+    """Replace views by their documents, and remove the marker that `msgspec.to_builtins(view)` leaves."""
+    if isinstance(value, dict):
+        return {
+            key: _expand_views(item)
+            for key, item in value.items()
+            if (key, item) != ("_origin", {}) or "metadata" not in value
+        }
+    if isinstance(value, list | tuple):
+        return [_expand_views(item) for item in value]
+    return value.to_dict() if isinstance(value, KubeObject) else value
 
 
 def lacks_origin(obj: object) -> bool:

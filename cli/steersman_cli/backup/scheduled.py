@@ -239,7 +239,7 @@ async def _create(
         key=_private_file(directory / "client.key", request.key),
         server=f"https://{request.rest_address}",
     )
-    async with AsyncClient(GrpcTransport.from_config(cluster)) as client:
+    async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
         with ClusterRegistry.of(cluster) as registry:
             manifest, _ = await Creator(
                 client, registry, restic, cluster.name, reporter, schedule.max_freeze_seconds

@@ -75,6 +75,7 @@ class PolicyControllers:
             actor=f"policy:{policy.name}",
             field_manager=f"policy-{policy.name}",
             entropy=self._entropy,
+            lossless=False,
         )
         (kind,) = function["resources"]
         while not policy.off:

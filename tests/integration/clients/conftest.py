@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from steersman import AsyncClient
 from tests.integration.served import Cluster, Rest
 
 
@@ -34,6 +35,13 @@ def kubeconfig(cluster: Cluster, namespace: str, user: str = "admin") -> dict[st
         ],
         "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u", "namespace": namespace}}],
     }
+
+
+def sdk_client(cluster: Cluster, namespace: str) -> AsyncClient:
+    """Connect Steersman's own client as the administrator."""
+    path = cluster.folder / f"{namespace}.kubeconfig"
+    path.write_text(yaml.safe_dump(kubeconfig(cluster, namespace)))
+    return AsyncClient.connect(path=path)
 
 
 @pytest.fixture(scope="session")

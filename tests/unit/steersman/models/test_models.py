@@ -15,7 +15,7 @@ import pytest
 from control.registry import REGISTRY
 from steersman import models as m
 from steersman.models._fields import split
-from tests.roundtrip import read_every_field
+from tests.roundtrip import classes_of, read_every_field
 
 POD = {
     "apiVersion": "v1",
@@ -45,9 +45,7 @@ def test_every_served_kind_has_a_complete_model():
     for resource in REGISTRY.resources:
         if resource.api_version == "authentication.k8s.io/v1beta1":  # an alias for old versions of kubectl
             continue
-        model = getattr(m, resource.kind)
-        if resource.api_version != model.API_VERSION:
-            model = getattr(import_module(f"steersman.models.{resource.group.split('.')[0]}_v1"), resource.kind)
+        model = classes_of(resource.api_version, resource.kind)[0]
         assert (resource.api_version, resource.plural, resource.namespaced) == (
             model.API_VERSION,
             model.PLURAL,

@@ -6,10 +6,11 @@ import copy
 import json
 import pickle
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
-from steersman._objects import decode
+from steersman._objects import decode, encode_json
 from steersman.types import ObjectMeta, Pod
 from steersman.types.core import Container
 
@@ -44,6 +45,12 @@ def test_list_items_keep_their_own_fields(change, expected):
     pod = decode(Pod, JSON, True)
     pod = replace(pod, spec=replace(pod.spec, containers=change(*pod.spec.containers)))
     assert pod.to_dict() == POD | {"spec": {"containers": expected, "future": 3}}
+
+
+def test_the_private_field_is_never_sent():
+    pod = decode(Pod, JSON, True)
+    assert json.loads(encode_json({"items": [pod]})) == {"items": [POD]}
+    assert encode_json(msgspec.to_builtins(pod)) == msgspec.json.encode(Pod.decode(JSON))
 
 
 def test_new_metadata_gives_a_complete_copy():
