@@ -27,45 +27,14 @@ const selectorOf = (labels) =>
     .map(([key, value]) => `${key}=${value}`)
     .join(', ')
 
-// The word in kubectl's column STATUS, and what the container says about it.
-export function podState({ metadata, spec, status = {} }) {
-  let word = status.reason || status.phase || 'Pending'
-  let message = status.message || ''
-  const scheduled = condition({ status }, 'PodScheduled')
-  if (scheduled?.status === 'False') {
-    word = scheduled.reason === 'Unschedulable' ? 'Unschedulable' : scheduled.reason || word
-    message = scheduled.message || message
-  }
-  const sidecars = new Set((spec.initContainers || []).filter((one) => one.restartPolicy === 'Always').map((one) => one.name))
-  const begun = status.initContainerStatuses || []
-  const blocking = begun.find(
-    ({ name, state = {}, started }) => state.terminated?.exitCode !== 0 && !(sidecars.has(name) && started),
-  )
-  if (blocking && status.phase === 'Pending') {
-    const { waiting, terminated } = blocking.state || {}
-    const reason = terminated ? terminated.reason || `ExitCode:${terminated.exitCode}` : waiting?.reason
-    word =
-      reason && reason !== 'PodInitializing'
-        ? `Init:${reason}`
-        : `Init:${begun.indexOf(blocking)}/${(spec.initContainers || []).length}`
-    message = terminated?.message || waiting?.message || ended(blocking) || message
-  } else {
-    let runs = false
-    for (const one of [...(status.containerStatuses || [])].reverse()) {
-      const { waiting, terminated, running } = one.state || {}
-      if (waiting?.reason) {
-        word = waiting.reason
-        message = [ended(one), waiting.message].filter(Boolean).join('; ') || message
-      } else if (terminated) {
-        word = terminated.reason || (terminated.signal ? `Signal:${terminated.signal}` : `ExitCode:${terminated.exitCode}`)
-        message = terminated.message || (terminated.exitCode ? `exit code ${terminated.exitCode}` : message)
-      }
-      runs ||= Boolean(running && one.ready)
-    }
-    if (word === 'Completed' && runs) word = condition({ status }, 'Ready')?.status === 'True' ? 'Running' : 'NotReady'
-  }
-  if (metadata.deletionTimestamp) word = status.reason === 'NodeLost' ? 'Unknown' : 'Terminating'
-  return [word, message]
+// The pod's message, or else that of the first container that is waiting or has failed.
+function podMessage({ initContainerStatuses = [], containerStatuses = [], message }) {
+  const messages = [...containerStatuses, ...initContainerStatuses].map((container) => {
+    const { waiting, terminated } = container.state || {}
+    if (terminated?.exitCode) return terminated.message || `exit code ${terminated.exitCode}`
+    return waiting && [ended(container), waiting.message].filter(Boolean).join('; ')
+  })
+  return message || messages.find(Boolean) || ''
 }
 
 // How a container's last run ended.
@@ -86,24 +55,23 @@ function levelOf(word, status, ready) {
 
 export function pod(object) {
   const { spec, status = {} } = object
+  // During an upgrade, a member of the previous release sends no summary.
+  const { summary = { status: status.phase, ready: '?', total: '?', restarts: 0 } } = object
   const states = status.containerStatuses || []
   const ready = condition(object, 'Ready')?.status === 'True'
-  const [word, message] = podState(object)
-  const asked = { cpu: 0, memory: 0 }
-  for (const { resources } of spec.containers) {
-    asked.cpu += quantity(resources?.requests?.cpu)
-    asked.memory += quantity(resources?.requests?.memory)
-  }
+  const scheduled = condition(object, 'PodScheduled')
+  const unscheduled = scheduled?.status === 'False' ? scheduled : {}
+  const word = (summary.status === 'Pending' && unscheduled.reason) || summary.status
   const found = {
     ...common('Pod', object),
     node: spec.nodeName || '',
     address: status.podIP || '',
     word,
-    message,
+    message: unscheduled.message || podMessage(status),
     level: levelOf(word, status, ready),
     ready,
-    readyContainers: states.filter((one) => one.ready).length,
-    containers: spec.containers.length,
+    readyContainers: summary.ready,
+    containers: summary.total,
     containerNames: [...spec.containers, ...(spec.initContainers || [])].map((one) => one.name),
     defaultContainer: defaultContainer(object),
     runs: Object.fromEntries(
@@ -112,10 +80,10 @@ export function pod(object) {
         { id: containerID, running: Boolean(state?.running) },
       ]),
     ),
-    uses: objectsUsedBy(spec),
-    restarts: states.reduce((sum, one) => sum + one.restartCount, 0),
+    uses: summary.uses,
+    restarts: summary.restarts,
     image: spec.containers.map((one) => one.image).join(', '),
-    asked,
+    asked: { cpu: 0, memory: 0, ...summary.requests },
     ended: status.phase === 'Succeeded' || status.phase === 'Failed',
   }
   found.workload = workloadOf(found)
@@ -125,26 +93,6 @@ export function pod(object) {
 function defaultContainer({ metadata, spec }) {
   const named = metadata.annotations?.['kubectl.kubernetes.io/default-container']
   return (spec.containers.find(({ name }) => name === named) || spec.containers[0]).name
-}
-
-// The configuration and claims that a pod spec refers to, each as "Kind/name".
-function objectsUsedBy({ containers = [], initContainers = [], volumes = [], imagePullSecrets = [], serviceAccountName } = {}) {
-  const sources = [
-    ...volumes.flatMap((volume) => volume.projected?.sources || volume),
-    ...[...containers, ...initContainers].flatMap(({ envFrom = [], env = [] }) => [
-      ...envFrom,
-      ...env.map((variable) => variable.valueFrom || {}),
-    ]),
-    ...imagePullSecrets.map((secret) => ({ secret })),
-  ]
-  const names = sources.map((source) => {
-    const secret = source.secret || source.secretRef || source.secretKeyRef
-    const configMap = source.configMap || source.configMapRef || source.configMapKeyRef
-    if (secret) return `Secret/${secret.secretName || secret.name}`
-    if (configMap) return `ConfigMap/${configMap.name}`
-    return source.persistentVolumeClaim && `PersistentVolumeClaim/${source.persistentVolumeClaim.claimName}`
-  })
-  return [...names.filter(Boolean), `ServiceAccount/${serviceAccountName || 'default'}`]
 }
 
 // What a pod belongs to, as people think of it: the Deployment, not its ReplicaSet.
@@ -223,7 +171,7 @@ function controller(kind, object, desired, ready) {
     ready,
     message: failed?.message || '',
     reason: failed?.reason || '',
-    uses: objectsUsedBy(spec),
+    uses: object.summary?.uses,
     image: (spec?.containers || []).map((one) => one.image).join(', '),
   }
 }

@@ -60,8 +60,9 @@ class Collection {
     Object.assign(this, { root, plural, digest })
   }
 
+  // The summary is described in control/api/rest/summaries.py.
   path(namespace) {
-    return `${this.root}${namespace ? `/namespaces/${encodeURIComponent(namespace)}` : ''}/${this.plural}`
+    return `${this.root}${namespace ? `/namespaces/${encodeURIComponent(namespace)}` : ''}/${this.plural}?dashboardSummary=1`
   }
 
   async load(query = '') {
@@ -135,7 +136,7 @@ class Collection {
     return new Promise((done) => {
       let begun = false
       const asked = new URLSearchParams({ watch: 1, allowWatchBookmarks: 1, resourceVersion: this.revision })
-      const wire = socket(`${this.path(this.limited && scope())}?${asked}`, 'watch')
+      const wire = socket(`${this.path(this.limited && scope())}&${asked}`, 'watch')
       let code = 0
       this.wire = wire
       wire.onopen = () => {
@@ -244,7 +245,7 @@ export async function travel(time) {
       Object.values(view.of).map(async (collection) => {
         collection.limited = live.of[collection.kind].limited
         try {
-          await collection.load(revisionQuery(revision))
+          await collection.load(revisionQuery(revision).replace('?', '&'))
           collection.state = 'live'
         } catch (error) {
           if (error.code !== 403 && error.code !== 404) throw error

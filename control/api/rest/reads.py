@@ -24,7 +24,7 @@ from control.api.errors import from_store
 from control.api.handlers import Handlers
 from control.api.reads.objects import ENCODED, JOINED, Listing
 from control.api.requestinfo import Target
-from control.api.rest import responses
+from control.api.rest import responses, summaries
 from control.api.rest.negotiation import JSON_TYPE, METADATA, TABLE, WHOLE, Representation
 from control.api.rest.query import EXACT, ListOptions, Query, list_options
 from control.api.rest.request import Request
@@ -84,6 +84,7 @@ class ReadHandlers:
     async def list(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """List objects at one revision."""
         resource = target.resource
+        representation = summaries.negotiate(resource, query, representation)
         options = list_options(query)
         selection = selection_of(target, options)
         if resource.virtual:
@@ -127,7 +128,7 @@ class ReadHandlers:
 
     def represent_one(self, resource: Resource, value: bytes, representation: Representation, query: Query) -> bytes:
         """Return one object in the representation that the client wants."""
-        if representation.kind is WHOLE:
+        if representation.kind is WHOLE or representation is summaries.SUMMARIZED:  # a bookmark has no summary
             return self.serialized.whole(resource, value)
         if representation.kind is METADATA:
             return partial(value, representation)
@@ -150,7 +151,10 @@ class ReadHandlers:
             values = [partial(value, representation, typed=not representation.for_protobuf) for value in values]
         else:
             kind, api_version = f"{resource.kind}List", resource.api_version
-            values = self.serialized.items(resource, values)
+            if representation is summaries.SUMMARIZED:
+                values = [summaries.with_summary(resource, value) for value in values]
+            else:
+                values = self.serialized.items(resource, values)
         return joined(kind, api_version, listing, values)
 
     def table(

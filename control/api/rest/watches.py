@@ -33,7 +33,7 @@ from control.api.reads.guard import guarded
 from control.api.reads.objects import Listing
 from control.api.reads.watches import ADDED, DELETED, MODIFIED, Batch, Change, WatchStream, changes_of
 from control.api.requestinfo import Target
-from control.api.rest import negotiation, protobuf, responses
+from control.api.rest import negotiation, protobuf, responses, summaries
 from control.api.rest.negotiation import JSON_TYPE, PROTOBUF_TYPE, Representation
 from control.api.rest.query import ListOptions, Query, list_options
 from control.api.rest.reads import ReadHandlers, included, partial, selection_of
@@ -71,6 +71,7 @@ class WatchHandlers:
         is_websocket = requests_upgrade(request.stream(), "websocket")
         if is_websocket:  # its messages are text, so protobuf is not available
             representation = negotiation.representation_of(request.headers.get("Accept", ""), stream=True)
+        representation = summaries.negotiate(target.resource, query, representation)
         if representation.kind is negotiation.TABLE:
             included(query)  # refuse an unknown value before anything is sent
         selection = selection_of(target, options)
@@ -260,6 +261,8 @@ class EventEncoder:
                     self._query,
                     headers=headers,
                 )
+            case summaries.SUMMARIZED.kind:
+                return summaries.with_summary(self._resource, change.value)
             case negotiation.METADATA:
                 return partial(change.value, self._representation)
         return self._reads.serialized.whole(self._resource, change.value)

@@ -112,6 +112,23 @@ async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, p
         await link.wait_for(state="detached")
 
 
+async def test_a_pods_status_and_requests_include_its_sidecars(rest: Rest, place: str, opened: Open) -> None:
+    sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always", "resources": {"requests": {"cpu": "2"}}}
+    spec = {"containers": CONTAINERS, "initContainers": [sidecar], "imagePullSecrets": [{"name": "login"}]}
+    await rest.made(f"{place}/pods", {"metadata": {"name": "listed"}, "spec": spec})
+    read_pod = """async key => {
+        const pod = (await import('./store.js')).store.live.of.pods.items.get(key)
+        return [pod.containers, pod.asked.cpu, pod.uses.includes('Secret/login')]
+    }"""
+    async with opened() as page:
+        await page.get_by_role("link", name="Workloads").click()
+        await page.get_by_role("row").filter(has_text="listed").get_by_text("Unschedulable").first.wait_for()
+        await rest.made(f"{place}/pods", {"metadata": {"name": "watched"}, "spec": spec})
+        await page.get_by_role("link", name="watched").first.wait_for()
+        for name in ("listed", "watched"):
+            assert await page.evaluate(read_pod, f"{place.rpartition('/')[2]}/{name}") == [2, 2, True]
+
+
 async def test_a_user_sees_what_they_may_and_why_not_the_rest(rest: Rest, place: str, opened: Open) -> None:
     namespace = place.rpartition("/")[2]
     group = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/rolebindings"
