@@ -28,6 +28,7 @@ BINDING_ANNOTATIONS: Final = (
     "pv.kubernetes.io/bound-by-controller",
     local.SELECTED_NODE,
 )
+FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
 JOB_UID_LABELS: Final = ("controller-uid", "batch.kubernetes.io/controller-uid")
 
 
@@ -77,6 +78,12 @@ def is_history(document: Document) -> bool:
     return core_kind(document) in ("ReplicaSet", "ControllerRevision") and bool(controller_of(document))
 
 
+def is_ephemeral_claim(claim: Document) -> bool:
+    """Whether a claim was created for a pod's ephemeral volume."""
+    owner = controller_of(claim)
+    return owner.get("kind") == "Pod" and claim["metadata"]["name"].startswith(f"{owner['name']}-")
+
+
 def is_finished_job(document: Document) -> bool:
     return core_kind(document) == "Job" and Job.from_dict(document).status.finished
 
@@ -90,8 +97,7 @@ def core_kind(document: Document) -> str:
 def _is_transient(document: Document) -> bool:
     metadata, kind, status = document["metadata"], core_kind(document), document.get("status") or {}
     if kind == "PersistentVolumeClaim":  # a claim that is being deleted can be in use for long, so it is restored
-        owner = controller_of(document)
-        return owner.get("kind") == "Pod" and metadata["name"].startswith(f"{owner['name']}-")  # an ephemeral volume
+        return is_ephemeral_claim(document)
     if metadata.get("deletionTimestamp"):
         return True
     if is_finished_job(document):  # if it were missing, the tool that created it would run it again
@@ -134,7 +140,8 @@ def first_version(saved: Document) -> Document:
     document = creatable(saved, metadata.get("namespace", ""))
     document["metadata"] |= {key: metadata[key] for key in ("generateName", "finalizers") if key in metadata}
     if is_finished_job(saved):
-        document["spec"]["suspend"] = True  # until it has its status again
+        document["metadata"].setdefault("annotations", {})[FINISHED_STATUS] = json.dumps(saved["status"])
+        document["spec"]["suspend"] = True  # so that a member that does not know the annotation does not run the Job
     elif not core_kind(saved) and "status" in saved:
         document["status"] = saved["status"]  # ignored if the kind has a status subresource
     elif core_kind(saved) == "Pod" and any(

@@ -62,9 +62,11 @@ class ObjectWriter:
             current = await self._patch(current, objects.first_version(saved))
         if not (created or FIELD_MANAGER in _managers(current)):
             return False
-        if objects.is_finished_job(saved):  # members of version 0.3.0 cannot create a Job that is already finished
-            if not objects.is_finished_job(current):
-                await self._patch(current, {"status": saved["status"]}, "status")
+        if objects.is_finished_job(saved) and not objects.is_finished_job(current):
+            name = objects.display_name(saved)
+            self._warn(
+                f"{name} is suspended instead of finished: upgrade the cluster, delete the Job and restore again"
+            )
         elif with_status and saved.get("status") and (created or not _managers(current, "status")):
             await self._patch(
                 current, {"status": objects.status_at(saved, current["metadata"]["generation"])}, "status"
@@ -128,8 +130,6 @@ class ObjectWriter:
                 references.append(reference | {"uid": uid})
         if references != current["metadata"].get("ownerReferences", []):
             current = await self._set_metadata(current, ownerReferences=references)
-        if objects.is_finished_job(saved) and objects.is_finished_job(current):
-            current = await self._patch(current, {"spec": {"suspend": saved["spec"].get("suspend", False)}})
         entries = objects.managed_fields(saved, current["metadata"].get("managedFields", ()), new_uids)
         entries = [entry for entry in entries if entry.get("manager") != FIELD_MANAGER]
         await self._set_metadata(current, managedFields=entries or [{}])

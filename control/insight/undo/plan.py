@@ -33,7 +33,6 @@ from control.insight.undo.timeline import (
 from control.insight.why.story import is_person
 from control.insight.why.view import View
 from control.registry import copy
-from control.registry.kinds.batch import as_finished
 from control.registry.strategy import FOREGROUND, ORPHAN
 from steersman.undoing import Step
 from steersman_common.savedobjects import first_version
@@ -291,8 +290,6 @@ def _creatable(timeline: Timeline, saved: Document) -> Document:
         document["status"] = saved["status"]  # its definition is gone, and may not have had a status subresource
     if resource == VOLUMES:
         document["spec"].get("claimRef", {}).pop("uid", None)
-    elif resource == JOBS:
-        as_finished(document, saved.get("status", {}))
     return document
 
 

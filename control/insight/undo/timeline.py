@@ -18,6 +18,7 @@ from control.registry import Resource
 from control.registry.custom.definitions import DEFINITIONS
 from control.store.history import PastWrite
 from steersman.types.core import ObjectReference
+from steersman_common.savedobjects import controller_of, is_ephemeral_claim
 
 Document = dict[str, Any]
 
@@ -147,13 +148,12 @@ class Timeline:
     def is_generated(self, document: Document) -> bool:
         """Whether a controller creates this object again whenever it is needed."""
         resource = self.resource.qualified
-        controller = next((owner for owner in owners_of(document) if owner.get("controller")), None)
-        if resource == CLAIMS:  # the claim of an ephemeral volume
-            return bool(controller and controller["kind"] == "Pod" and self.name.startswith(f"{controller['name']}-"))
+        if resource == CLAIMS:
+            return is_ephemeral_claim(document)
         if resource == JOBS:  # an operator would run its finished Job again
-            return controller is not None and controller["kind"] == "CronJob"
+            return controller_of(document).get("kind") == "CronJob"
         if resource in _RECREATED_BY_CONTROLLER:
-            return controller is not None
+            return bool(controller_of(document))
         if (resource, self.name) == ("serviceaccounts", DEFAULT_ACCOUNT):
             customized = document["metadata"].keys() & {"labels", "annotations"}
             return not customized and document.keys() <= {"apiVersion", "kind", "metadata"}

@@ -27,9 +27,9 @@ from control.registry.tables import NONE, age, created
 from steersman.clock import parse_time
 from steersman.errors import bad_request
 from steersman_common.durations import human_duration
+from steersman_common.savedobjects import FINISHED_STATUS
 
 PREFIX: Final = "batch.kubernetes.io/"
-FINISHED_STATUS: Final = "steersman.io/finished-status"  # annotation: create the Job with this status
 BACKOFF: Final = 6  # failed pods after which a Job fails, by default
 BACKOFF_PER_INDEX: Final = (1 << 31) - 1  # the same, of a Job that counts failures for each index
 INDEXED_PARALLELISM_MAX: Final = 100_000
@@ -76,6 +76,7 @@ def _take_labels(document: Document) -> None:
 
 
 _Time = Annotated[dt.datetime, msgspec.Meta(tz=True)]
+_Indexes = Annotated[str, msgspec.Meta(pattern=r"^(\d{1,9}(-\d{1,9})?(,\d{1,9}(-\d{1,9})?)*)?$")]
 _Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]
 
 
@@ -94,20 +95,15 @@ class _FinishedStatus(msgspec.Struct, rename="camel", omit_defaults=True):
     completion_time: _Time | None = None
     succeeded: _Count = 0
     failed: _Count = 0
-
-
-def as_finished(job: Document, status: Mapping[str, Any]) -> None:
-    """Prepare a Job to be created with its former status, if it had finished, so that it does not run again.
-
-    A second write for the status would race with the controller. A member that does not know the annotation leaves the
-    Job suspended.
-    """
-    if _true_conditions(status) & {"Complete", "Failed"}:
-        job["spec"]["suspend"] = True
-        job["metadata"].setdefault("annotations", {})[FINISHED_STATUS] = msgspec.json.encode(status).decode()
+    ready: _Count | None = None
+    terminating: _Count | None = None
+    completed_indexes: _Indexes = ""
+    failed_indexes: _Indexes | None = None
+    uncounted_terminated_pods: dict[Literal["succeeded", "failed"], list[str]] | None = None
 
 
 def _take_finished_status(job: Document) -> None:
+    """Give a restored Job its former status. A separate write of the status would race with the controller."""
     annotations = job["metadata"].get("annotations", {})
     if FINISHED_STATUS not in annotations:
         return

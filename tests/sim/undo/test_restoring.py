@@ -90,13 +90,15 @@ async def test_a_deletion_is_undone_with_all_that_it_took(
 
 @simulated
 async def test_a_finished_job_comes_back_finished(world: World) -> None:
-    await world.apply(manifest("Namespace", "shop"), job("shop/migrate"))
+    indexed = job("shop/migrate")
+    indexed["spec"] |= {"completionMode": "Indexed", "completions": 1}
+    await world.apply(manifest("Namespace", "shop"), indexed)
     await finish_pods(world, "shop")
     before = (await world.get("jobs", "shop/migrate"))["status"]
     assert (await world.undo(await world.delete("namespaces", "shop"))).done
-    await world.apply(job("shop/migrate"))
+    await world.apply(indexed)
     restored = await world.get("jobs", "shop/migrate")
-    assert (restored["status"]["conditions"], restored["spec"]["suspend"]) == (before["conditions"], False)
+    assert (restored["status"], restored["spec"]["suspend"]) == (before, False)
     assert not list(await world.client().list("pods", "shop"))
 
 
