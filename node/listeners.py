@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from node.host import httpserver
 from node.host.isolation import keep_running
 from node.listenoptions import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
 from node.metrics import formerport
+from steersman_common import httpserver
 
 if TYPE_CHECKING:
     from node.parts import Parts

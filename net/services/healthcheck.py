@@ -13,13 +13,11 @@ import logging
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import partial
-from http import HTTPStatus
 
 from steersman.types import EndpointSlice, Service
+from steersman_common import httpserver
 
 log = logging.getLogger(__name__)
-
-REQUEST_TIMEOUT_S = 10.0  # for a request
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,57 +42,39 @@ class HealthChecks:
 
     def __init__(self) -> None:
         self._checks: Mapping[str, HealthCheck] = {}
-        self._servers: dict[str, tuple[int, asyncio.Server]] = {}
+        self._servers: dict[str, tuple[int, asyncio.Task[None]]] = {}
 
     async def follow(self, checks: Mapping[str, HealthCheck]) -> None:
         """Listen on exactly the requested ports. A port that is taken is logged."""
         self._checks = checks
         for key in [key for key, (port, _) in self._servers.items() if key not in checks or checks[key].port != port]:
-            self._servers.pop(key)[1].close()
+            self._servers.pop(key)[1].cancel()
         for key, check in checks.items():
             if key not in self._servers:
                 try:
-                    # `reuse_port`: a process that takes this one's place begins before this one ends.
-                    server = await asyncio.start_server(
-                        partial(self._serve, key), "0.0.0.0", check.port, reuse_port=True
-                    )
+                    self._servers[key] = check.port, self._listen(key, check.port)
                 except OSError as error:
                     log.warning("cannot serve the health check of %s on port %d: %s", key, check.port, error.strerror)
-                    continue
-                self._servers[key] = check.port, server
+
+    def _listen(self, key: str, port: int) -> asyncio.Task[None]:
+        listener = httpserver.listen("0.0.0.0", port, reuse_port=True)  # the next process starts before this one exits
+        server = asyncio.create_task(httpserver.serve(listener, partial(self._respond, key)))
+        server.add_done_callback(lambda _: listener.close())
+        return server
 
     def close(self) -> None:
         """Stop listening."""
         for _, server in self._servers.values():
-            server.close()
+            server.cancel()
         self._servers.clear()
 
-    def answer(self, key: str) -> tuple[int, bytes]:
-        """The number of a Service's endpoints on this node, and the response body."""
+    async def _respond(self, key: str, _request: httpserver.Request) -> httpserver.Response:
         namespace, _, name = key.partition("/")
-        endpoints = self._checks[key].endpoints
+        endpoints = self._checks[key].endpoints if key in self._checks else 0
         body = {
             "service": {"namespace": namespace, "name": name},
             "localEndpoints": endpoints,
             "serviceProxyHealthy": True,
         }
-        return endpoints, json.dumps(body, indent="\t").encode()
-
-    async def _serve(self, key: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                while (await reader.readline()).strip():
-                    pass
-            endpoints, body = self.answer(key)
-            status = HTTPStatus.OK if endpoints else HTTPStatus.SERVICE_UNAVAILABLE
-            head = (
-                f"HTTP/1.1 {status.value} {status.phrase}\r\nContent-Type: application/json\r\n"
-                f"X-Content-Type-Options: nosniff\r\nX-Load-Balancing-Endpoint-Weight: {endpoints}\r\n"
-                f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
-            )
-            writer.write(head.encode() + body)
-            await writer.drain()
-        except (OSError, TimeoutError, ValueError, KeyError):
-            pass  # the client is gone or does not speak HTTP, or the Service is gone
-        finally:
-            writer.close()
+        encoded, weight = json.dumps(body, indent="\t").encode(), f"X-Load-Balancing-Endpoint-Weight: {endpoints}"
+        return httpserver.Response(200 if endpoints else 503, "application/json", encoded, [weight])

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from functools import cache, partial
 from typing import Final
 
-from node.host import httpserver
-from node.host.httpserver import NOT_FOUND, PLAIN, Request, Response
 from node.kubeletapi.access import AccessControl
 from node.kubeletapi.certificate import ServingCertificate
 from node.metrics.pages import PUBLIC, Pages
 from node.parts import Parts
+from steersman_common import httpserver
+from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response
 
 log = logging.getLogger(__name__)
 

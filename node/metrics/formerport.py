@@ -14,9 +14,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from node.host import httpserver
 from node.host.isolation import Sleep
 from steersman.types.core import Pod
+from steersman_common import httpserver
 
 log = logging.getLogger(__name__)
 

@@ -22,13 +22,13 @@ from urllib.parse import parse_qs
 import msgspec
 from prometheus_client import REGISTRY, generate_latest
 
-from node.host.httpserver import NOT_FOUND, PLAIN, Request, Response
 from node.host.isolation import in_thread
 from node.metrics import cadvisor, exposition, resource, summary
 from node.metrics.agent import NodeMetrics
 from node.metrics.summary import Rates
 from node.metrics.usage import Reader
 from node.runtime.interface import RuntimeFailure
+from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response
 
 JSON: Final = "application/json"
 PUBLIC: Final = frozenset(

@@ -19,9 +19,9 @@ from control.api.authorization import ClusterAuthorizer
 from control.ca.users import UserRecord, UserRecords
 from control.identity import holder_of
 from control.sessions.servingcertificates import CONTROL_PLANE_LABEL
-from node.host import httpserver
 from node.kubeletapi import certificate, server
 from steersman.types import Node
+from steersman_common import httpserver
 from tests.integration.agent.conftest import Host, Plane, eventually
 
 RBAC = "rbac.authorization.k8s.io"

@@ -13,7 +13,6 @@ import grpc.aio
 import pytest
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
-from node.host import httpserver
 from node.metrics import NodeMetrics
 from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
@@ -21,6 +20,7 @@ from node.metrics.usage import Reader, Size
 from node.pods.probes import Target, check, notify
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
+from steersman_common import httpserver
 from tests.fake_runtime import FakeRuntime
 
 

@@ -9,9 +9,9 @@ import pytest
 
 from installer import agent
 from installer.flags import Flags
-from node.host import httpserver
 from node.listenoptions import DEFAULTS, METRICS_FLAG
 from node.metrics import formerport
+from steersman_common import httpserver
 
 
 async def healthy_agent(request: httpserver.Request) -> httpserver.Response:

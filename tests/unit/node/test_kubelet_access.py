@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from node.host.httpserver import Request
 from node.kubeletapi.access import ALLOWED_TTL_S, MAX_DECISIONS, REFUSED_TTL_S, REVIEWS_PER_SECOND, AccessControl
 from node.state.tokens import TokenError
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
+from steersman_common.httpserver import Request
 
 
 class Leader:

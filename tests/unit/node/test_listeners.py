@@ -10,11 +10,11 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from node.host import httpserver
 from node.listeners import Listeners
 from node.listenoptions import listener_options
 from node.metrics import formerport
 from steersman.types import Pod
+from steersman_common import httpserver
 
 
 def kubelet_port(data_dir: Path, address: str) -> str:

@@ -32,7 +32,7 @@ import ssl
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple, Self
+from typing import Final
 from urllib.parse import unquote, urlsplit
 
 from steersman.clock import Entropy
@@ -40,6 +40,7 @@ from steersman.config import ConfigError
 from steersman.errors import ApiError
 from steersman_cli.commands.insight.dashboardcalls import DashboardCalls
 from steersman_cli.commands.insight.localpeer import peer_uid
+from steersman_common.httpserver import Head, Response, read_head
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
 DASHBOARD_PATH: Final = "/ui/"  # its files say nothing of the cluster: they need no key
@@ -62,31 +63,12 @@ DROPPED_HEADERS: Final = (
 CODE_LENGTH: Final = 32
 HEAD_S: Final = 10.0  # for a request to be sent
 CONNECT_S: Final = 10.0
-HEAD_LIMIT: Final = 64 << 10
 BODY_LIMIT: Final = 8 << 20  # an edit holds two copies of an object
 CHUNK: Final = 256 << 10
 
 
-class RequestHead(NamedTuple):
-    """The head of a request; headers with their names in lower case."""
-
-    method: str
-    target: str
-    headers: Sequence[tuple[str, str]]
-
-    @classmethod
-    def parse(cls, data: bytes) -> Self:
-        """Parse the request line and headers. Raises ValueError."""
-        first, *lines = data.decode("latin-1").removesuffix("\r\n\r\n").split("\r\n")
-        if any(re.search(r"[\0\r\n]", line) for line in (first, *lines)):
-            raise ValueError("line breaks are not allowed in the request line or headers")
-        method, target, _ = first.split(" ")
-        headers = [line.partition(":") for line in lines]
-        return cls(method, target, [(name.lower(), value.strip()) for name, _, value in headers])
-
-    def get(self, name: str) -> str:
-        """A header's value; "": it is not there."""
-        return next((value for header, value in self.headers if header == name), "")
+class RequestHead(Head):
+    """The head of a browser's request."""
 
     @property
     def path(self) -> str:
@@ -174,7 +156,7 @@ class DashboardServer:
 
     async def start(self, port: int = 0) -> None:
         """Listen on loopback. Raises OSError."""
-        self._listener = await asyncio.start_server(self._accept, "127.0.0.1", port, limit=HEAD_LIMIT)
+        self._listener = await asyncio.start_server(self._accept, "127.0.0.1", port)
         self.port = self._listener.sockets[0].getsockname()[1]
 
     async def stop(self) -> None:
@@ -201,9 +183,9 @@ class DashboardServer:
         self._serving.add(task)
         try:
             async with asyncio.timeout(HEAD_S):
-                head = RequestHead.parse(await reader.readuntil(b"\r\n\r\n"))
+                head = RequestHead(*await read_head(reader))
             await self._answer(head, reader, writer)
-        except (TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ConnectionError):
+        except (TimeoutError, EOFError, asyncio.LimitOverrunError, ConnectionError):
             pass  # it is gone, or not a client of ours
         except ValueError:
             writer.write(_refusal(400, "malformed request"))
@@ -342,16 +324,7 @@ async def _relay(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> 
 
 
 def _response(status: int, document: Mapping[str, object]) -> bytes:
-    body = json.dumps(document).encode()
-    head = (
-        f"HTTP/1.1 {status} -",
-        "Content-Type: application/json",
-        f"Content-Length: {len(body)}",
-        "Cache-Control: no-store",
-        "X-Content-Type-Options: nosniff",
-        "Connection: close",
-    )
-    return "\r\n".join((*head, "", "")).encode() + body
+    return Response(status, "application/json", json.dumps(document).encode(), ["Cache-Control: no-store"]).encode()
 
 
 def _refusal(status: int, message: str) -> bytes:

@@ -1,6 +1,8 @@
-"""A small HTTP/1.1 server for the agent's endpoints: one request for each connection, optionally over TLS.
+"""A small HTTP/1.1 server: one request for each connection, optionally over TLS.
 
-Any pod can connect to a port of its node, so clients can hold only a bounded amount of the agent's memory and file
+It serves the agent's endpoints and the health checks of Services. `steer ui` shares its parser and its responses.
+
+Any pod can connect to a port of its node, so clients can hold only a bounded amount of the server's memory and file
 descriptors. The server accepts connections itself, which lets it count them before their TLS handshake. At the limit, the
 oldest connection is closed. Real requests take milliseconds, so idle connections cannot keep them out.
 """
@@ -9,22 +11,38 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import socket
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing, suppress
 from http import HTTPStatus
 from typing import Final, NamedTuple
-
-import httptools
 
 log = logging.getLogger(__name__)
 
 PLAIN: Final = "text/plain; charset=utf-8"
 MAX_CONNECTIONS: Final = 64  # a TLS connection has buffers of about 300 KiB
 MAX_HEAD_BYTES: Final = 64 << 10  # OIDC tokens with many groups are tens of kilobytes
+MAX_HEADERS: Final = 200
 REQUEST_TIMEOUT_S: Final = 10.0  # for the handshake and the request's head
 RESPONSE_TIMEOUT_S: Final = 60.0
+# A bare LF also ends a line, because hand-written health checks send one.
+_REQUEST_LINE: Final = re.compile(r"([A-Z]+) ([^\0- ]+) HTTP/1\.[01]\r?\n")
+_HEADER_LINE: Final = re.compile(r"([!-9;-~]+):([^\0\r\n]*)\r?\n")
+_PHRASES: Final = {status.value: status.phrase for status in HTTPStatus}
+
+
+class Head(NamedTuple):
+    """A request's line and headers. Header names are in lower case."""
+
+    method: str
+    target: str
+    headers: Sequence[tuple[str, str]]
+
+    def get(self, name: str) -> str:
+        """Return a header's first value, or "" if it is missing."""
+        return next((value for header, value in self.headers if header == name), "")
 
 
 class Request(NamedTuple):
@@ -41,6 +59,17 @@ class Response(NamedTuple):
     status: int
     content_type: str
     body: bytes
+    headers: Sequence[str] = ()  # each as "Name: value"
+
+    def encode(self, *, with_body: bool = True) -> bytes:
+        lines = (
+            f"HTTP/1.1 {self.status} {_PHRASES.get(self.status, '')}",
+            f"Content-Type: {self.content_type}",
+            f"Content-Length: {len(self.body)}",
+            "X-Content-Type-Options: nosniff",
+            "Connection: close",
+        )
+        return "\r\n".join((*lines, *self.headers, "", "")).encode() + (self.body if with_body else b"")
 
 
 NOT_FOUND: Final = Response(404, PLAIN, b"404 page not found\n")
@@ -48,11 +77,13 @@ NOT_FOUND: Final = Response(404, PLAIN, b"404 page not found\n")
 Handler = Callable[[Request], Awaitable[Response]]
 
 
-def listen(host: str, port: int) -> socket.socket:
+def listen(host: str, port: int, *, reuse_port: bool = False) -> socket.socket:
     """A listening socket for `serve`. An empty host means all addresses. Raises OSError."""
     is_ipv6 = ":" in host or (not host and socket.has_dualstack_ipv6())
     family = socket.AF_INET6 if is_ipv6 else socket.AF_INET
-    listener = socket.create_server((host, port), family=family, dualstack_ipv6=is_ipv6 and not host)
+    listener = socket.create_server(
+        (host, port), family=family, dualstack_ipv6=is_ipv6 and not host, reuse_port=reuse_port
+    )
     listener.setblocking(False)
     return listener
 
@@ -63,7 +94,12 @@ async def serve(listener: socket.socket, handle: Handler, tls: Callable[[], ssl.
     connections: list[asyncio.Task[None]] = []  # the oldest first
     try:
         while True:
-            client, _ = await loop.sock_accept(listener)
+            try:
+                client, _ = await loop.sock_accept(listener)
+            except OSError as error:  # for example, no free file descriptor
+                log.warning("cannot accept a connection on port %d: %s", listener.getsockname()[1], error)
+                await asyncio.sleep(1)
+                continue
             connections = [task for task in connections if not task.done()]
             if len(connections) >= MAX_CONNECTIONS:
                 connections.pop(0).cancel()
@@ -77,11 +113,13 @@ async def serve(listener: socket.socket, handle: Handler, tls: Callable[[], ssl.
 async def _serve_connection(client: socket.socket, handle: Handler, tls: ssl.SSLContext | None) -> None:
     loop, reader = asyncio.get_running_loop(), asyncio.StreamReader()
     protocol = asyncio.StreamReaderProtocol(reader)
-    with suppress(OSError, EOFError, httptools.HttpParserError):  # gone, slow or not HTTP
+    with suppress(OSError, EOFError, ValueError):  # gone, slow or not HTTP
         async with asyncio.timeout(REQUEST_TIMEOUT_S) as timeout:
             transport, _ = await loop.connect_accepted_socket(lambda: protocol, client, ssl=tls)
             try:
-                request = await _read_request(reader)
+                head = await read_head(reader)
+                path, _, query = head.target.partition("?")
+                request = Request(head.method, path.strip("/"), query, head.get("authorization"))
                 if session := transport.get_extra_info("ssl_object"):
                     request = request._replace(certificate=session.getpeercert(binary_form=True) or b"")
                 timeout.reschedule(loop.time() + RESPONSE_TIMEOUT_S)
@@ -97,42 +135,25 @@ async def _respond(request: Request, handle: Handler) -> bytes:
         response = await handle(request)
     except Exception:
         log.exception("cannot serve /%s", request.path)
-        response = Response(500, PLAIN, b"internal error: see the agent's log\n")
-    head = (
-        f"HTTP/1.1 {response.status} {HTTPStatus(response.status).phrase}\r\nContent-Type: {response.content_type}\r\n"
-        f"Content-Length: {len(response.body)}\r\nConnection: close\r\n\r\n"
-    )
-    return head.encode() + (b"" if request.method == "HEAD" else response.body)
+        response = Response(500, PLAIN, b"internal error: see the node's log\n")
+    return response.encode(with_body=request.method != "HEAD")
 
 
-class _Head:
-    """Collects what httptools' parser finds."""
-
-    def __init__(self) -> None:
-        self.url = self.authorization = b""
-        self.is_complete = False
-
-    def on_url(self, part: bytes) -> None:
-        self.url += part
-
-    def on_header(self, name: bytes, value: bytes) -> None:
-        if name.lower() == b"authorization":
-            self.authorization = value
-
-    def on_headers_complete(self) -> None:
-        self.is_complete = True
-
-
-async def _read_request(reader: asyncio.StreamReader) -> Request:
-    """Raises EOFError if the head is incomplete or too large, and httptools' errors."""
-    head, remaining = _Head(), MAX_HEAD_BYTES
-    parser = httptools.HttpRequestParser(head)
-    while not head.is_complete:
-        data = await reader.read(remaining)
-        if not data:
+async def read_head(reader: asyncio.StreamReader) -> Head:
+    """Read a request up to its body. Raises EOFError if it is incomplete, and ValueError if it is malformed or too large."""
+    request, size = None, 0
+    headers: list[tuple[str, str]] = []
+    while True:
+        line = (await reader.readline()).decode("latin-1")
+        if not line.endswith("\n"):
             raise EOFError
-        remaining -= len(data)
-        with suppress(httptools.HttpParserUpgrade):  # the request is answered without an upgrade
-            parser.feed_data(data)
-    path, _, query = head.url.decode("latin-1").partition("?")
-    return Request(parser.get_method().decode(), path.strip("/"), query, head.authorization.decode("latin-1"))
+        if request and line in ("\r\n", "\n"):
+            return Head(request[1], request[2], headers)
+        size += len(line)
+        match = (_HEADER_LINE if request else _REQUEST_LINE).fullmatch(line)
+        if not match or size > MAX_HEAD_BYTES or len(headers) >= MAX_HEADERS:
+            raise ValueError("the request is malformed or too large")
+        if request:
+            headers.append((match[1].lower(), match[2].strip()))
+        else:
+            request = match
