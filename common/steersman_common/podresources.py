@@ -28,14 +28,14 @@ def from_spec(spec: Mapping[str, Any]) -> Pod:
     """Return a pod with only the resources of a spec. The rest of the spec does not have to be valid."""
 
     def resources(owner: Mapping[str, Any]) -> ResourceRequirements:
-        fields = owner.get("resources", {})
-        return ResourceRequirements(limits=fields.get("limits", {}), requests=fields.get("requests", {}))
+        fields = owner.get("resources") or {}
+        return ResourceRequirements(limits=fields.get("limits") or {}, requests=fields.get("requests") or {})
 
     def container(fields: Mapping[str, Any]) -> Container:
         return Container(name="", resources=resources(fields), restart_policy=fields.get("restartPolicy"))
 
-    regular, init = (tuple(map(container, spec.get(key, ()))) for key in ("containers", "initContainers"))
-    overhead = spec.get("overhead", {})
+    regular, init = (tuple(map(container, spec.get(key) or ())) for key in ("containers", "initContainers"))
+    overhead = spec.get("overhead") or {}
     return Pod(spec=PodSpec(containers=regular, init_containers=init, resources=resources(spec), overhead=overhead))
 
 
@@ -100,8 +100,8 @@ def reserved_requests(pod: Pod, defaults: Quantities = _NONE) -> Amounts:
             _raise_to(total, sum_with(applied))
     pod_level = spec.resources.requests
     total = _add(total | parsed(pod_level) if pod_level else total, spec.overhead)
-    if pod_level and (cgroup := getattr(status, "resources", None)):  # the agent reports it with the overhead
-        in_effect = {name: amount for name, amount in parsed(cgroup.requests).items() if name in pod_level}
+    if pod_level and status.resources:  # the agent reports it with the overhead
+        in_effect = {name: amount for name, amount in parsed(status.resources.requests).items() if name in pod_level}
         return total | in_effect if infeasible else _raise_to(total, in_effect)
     return total
 

@@ -16,7 +16,7 @@ from node.runtime import interface as rt
 from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman.types.core import Pod, Volume
-from steersman_common.podresources import as_integers, sidecars, total_limits
+from steersman_common.podresources import as_integers, limits_of, sidecars, sum_containers
 
 RESOURCE = "ephemeral-storage"
 
@@ -43,14 +43,15 @@ def exceeded(pod: Pod, containers: Mapping[str, int], volumes: Mapping[str, int]
         if 0 < _limit(volume) < volumes.get(volume.name, 0):
             assert volume.empty_dir is not None
             return f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{volume.empty_dir.size_limit}".'
-    limits, total = _container_limits(pod), as_integers(total_limits(pod)).get(RESOURCE, 0)
-    # Unlike in the kubelet, the limit of an injected sidecar does not become the limit of an unlimited application.
-    has_total = any(container.name in limits for container in pod.spec.containers)
-    if has_total and 0 < total < sum(containers.values()) + sum(volumes.values()):
+    limits, total = _container_limits(pod), as_integers(sum_containers(pod, limits_of)).get(RESOURCE, 0)
+    over_limit = [name for name, limit in limits.items() if containers.get(name, 0) > quantity.units(limit)]
+    regular = {container.name for container in pod.spec.containers}
+    # Unlike in the kubelet, the limit of a well-behaved sidecar does not become the limit of an unlimited application.
+    if (over_limit or regular & limits.keys()) and total < sum(containers.values()) + sum(volumes.values()):
         return f"Pod ephemeral local storage usage exceeds the total limit of containers {quantity.render(RESOURCE, total)}."
-    for name, text in limits.items():
-        if containers.get(name, 0) > quantity.units(text):
-            return f'Container {name} exceeded its local ephemeral storage limit "{text}".'
+    for name in over_limit:
+        if name in regular:  # as in the kubelet, only the pod's total bounds a sidecar
+            return f'Container {name} exceeded its local ephemeral storage limit "{limits[name]}".'
     return ""
 
 

@@ -627,6 +627,7 @@ class PodStatus(View, frozen=True):
     qos_class: str = ""
     nominated_node_name: str = ""
     observed_generation: int = 0
+    resources: ResourceRequirements | None = None  # applied to the whole pod, including its overhead
 
 
 class Pod(KubeObject, frozen=True):

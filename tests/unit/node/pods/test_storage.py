@@ -69,12 +69,12 @@ async def test_a_container_over_its_limit_is_evicted(node, pod):
     ("app", "usage", "why"),
     [
         (LIMITED, {"app": 1000, "sidecar": 1000}, ""),
-        (LIMITED, {"sidecar": 1025}, 'Container sidecar exceeded its local ephemeral storage limit "1Ki".'),
-        ({}, {"sidecar": 1025}, 'Container sidecar exceeded its local ephemeral storage limit "1Ki".'),
+        (LIMITED, {"sidecar": 1025}, ""),
+        ({}, {"sidecar": 1025}, "Pod ephemeral local storage usage exceeds the total limit of containers 1Ki."),
         ({}, {"app": 5000, "sidecar": 1000}, ""),
     ],
 )
-def test_a_sidecar_has_its_own_limit(pod, app, usage, why):
+def test_a_sidecars_limit_adds_to_the_pods(pod, app, usage, why):
     sidecar = {"name": "sidecar", "restartPolicy": "Always", **LIMITED}
     with_sidecar = Pod.from_dict(pod(containers=[{"name": "app", **app}], initContainers=[sidecar]))
     assert storage.limited(with_sidecar)
