@@ -1,10 +1,10 @@
-"""The variable `authorizer`: expressions ask who may do what (k8s.io/apiserver/pkg/cel/library/authz.go).
+"""The `authorizer` variable, which lets an expression check permissions (k8s.io/apiserver/pkg/cel/library/authz.go).
 
     authorizer.group('apps').resource('deployments').namespace('a').check('create').allowed()
     authorizer.path('/healthz').check('get').reason()
     authorizer.serviceAccount('a', 'default').requestResource.check('get')…
 
-Each step makes a new value; only `check` asks. The code that runs the expression supplies the authorizer.
+Each method returns a new value, and only `check` calls the authorizer. The code that runs the expression supplies it.
 """
 
 from __future__ import annotations
@@ -19,10 +19,9 @@ from control.cel.types import BOOL, STRING, Type
 
 @dataclass(frozen=True, slots=True)
 class ResourceAttributes:
-    """What is asked: the field names are those of authorization.k8s.io's ResourceAttributes; with `path`, a
-    non-resource request.
+    """The attributes of an access check, named as in authorization.k8s.io. A `path` makes it a non-resource check.
 
-    `account`: the service account to check, as (namespace, name); None: the request's caller.
+    `account` is the (namespace, name) of the service account to check, or None for the request's user.
     """
 
     account: tuple[str, str] | None = None
@@ -34,7 +33,7 @@ class ResourceAttributes:
     name: str = ""
 
 
-# The check and a verb: None when it is allowed, else why not.
+# Takes the attributes and a verb. Returns None if access is allowed, or else the reason for denying it.
 Authorize = Callable[[ResourceAttributes, str], str | None]
 
 
@@ -42,7 +41,7 @@ Authorize = Callable[[ResourceAttributes, str], str | None]
 class AccessCheck:
     """An access check that is being built."""
 
-    ask: Authorize
+    authorize: Authorize
     check: ResourceAttributes
     CEL = "object"
 
@@ -56,23 +55,23 @@ class Decision:
 
 
 class Authorizer:
-    """The variable's value.
+    """The run-time value of `authorizer`.
 
     Args:
-        ask: the function that decides.
-        request: the check of the resource that is written, which `requestResource` stands for.
+        authorize: decides an access check.
+        request: the attributes of the request being admitted, available as `requestResource`.
     """
 
     CEL = "object"
 
-    def __init__(self, ask: Authorize, request: ResourceAttributes) -> None:
-        self.ask = ask
+    def __init__(self, authorize: Authorize, request: ResourceAttributes) -> None:
+        self.authorize = authorize
         self.request = request
 
     def __getitem__(self, field: str) -> AccessCheck:
-        """The only field there is."""
+        """Return `requestResource`, the only field."""
         assert field == "requestResource"
-        return AccessCheck(self.ask, self.request)
+        return AccessCheck(self.authorize, self.request)
 
 
 _RESOURCE: Final = Type("object", name="kubernetes.authorization.ResourceCheck")
@@ -86,7 +85,7 @@ def _method(name: str, params: tuple[Type, ...], result: Type, function: Callabl
     FUNCTIONS.setdefault(name, []).append(Overload(params, result, function, method=True))
 
 
-def _with(field: str) -> Callable[[AccessCheck, str], AccessCheck]:
+def _setter(field: str) -> Callable[[AccessCheck, str], AccessCheck]:
     def run(check: AccessCheck, value: str) -> AccessCheck:
         changes: Mapping[str, Any] = {field: value}
         return replace(check, check=replace(check.check, **changes))
@@ -95,29 +94,29 @@ def _with(field: str) -> Callable[[AccessCheck, str], AccessCheck]:
 
 
 def _as_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
-    return Authorizer(authorizer.ask, replace(authorizer.request, account=(namespace, name)))
+    return Authorizer(authorizer.authorize, replace(authorizer.request, account=(namespace, name)))
 
 
-def _begin(field: str) -> Callable[[Authorizer, str], AccessCheck]:
+def _check_starter(field: str) -> Callable[[Authorizer, str], AccessCheck]:
     def run(authorizer: Authorizer, value: str) -> AccessCheck:
         start: Mapping[str, Any] = {field: value}
-        return AccessCheck(authorizer.ask, ResourceAttributes(account=authorizer.request.account, **start))
+        return AccessCheck(authorizer.authorize, ResourceAttributes(account=authorizer.request.account, **start))
 
     return run
 
 
-def _checked(check: AccessCheck, verb: str) -> Decision:
-    return Decision(check.ask(check.check, verb))
+def _run_check(check: AccessCheck, verb: str) -> Decision:
+    return Decision(check.authorize(check.check, verb))
 
 
-_method("path", (TYPE, STRING), _PATH, _begin("path"))
-_method("group", (TYPE, STRING), _GROUP, _begin("group"))
+_method("path", (TYPE, STRING), _PATH, _check_starter("path"))
+_method("group", (TYPE, STRING), _GROUP, _check_starter("group"))
 _method("serviceAccount", (TYPE, STRING, STRING), TYPE, _as_account)
-_method("resource", (_GROUP, STRING), _RESOURCE, _with("resource"))
+_method("resource", (_GROUP, STRING), _RESOURCE, _setter("resource"))
 for _name in ("subresource", "namespace", "name"):
-    _method(_name, (_RESOURCE, STRING), _RESOURCE, _with(_name))
+    _method(_name, (_RESOURCE, STRING), _RESOURCE, _setter(_name))
 for _kind in (_PATH, _RESOURCE):
-    _method("check", (_kind, STRING), _DECISION, _checked)
+    _method("check", (_kind, STRING), _DECISION, _run_check)
 _method("allowed", (_DECISION,), BOOL, lambda decision: decision.refusal is None)
 _method("reason", (_DECISION,), STRING, lambda decision: decision.refusal or "")
 _method("errored", (_DECISION,), BOOL, lambda _: False)  # this authorizer never fails

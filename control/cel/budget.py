@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from control.cel.values import CostError, Optional, equal
 
-PATTERNS: Final = 1  # where a frame has the regular expressions that this run has paid for
-CHARACTERS_A_STEP: Final = 10  # of a string that a function goes through
-COMPARED_A_STEP: Final = 1000  # characters of strings that are only compared, which is much faster
+PATTERNS: Final = 1  # the frame index of the regular expressions whose compilation this run has paid for
+CHARACTERS_PER_STEP: Final = 10  # for a string that a function scans
+COMPARED_PER_STEP: Final = 1000  # characters of strings that are only compared, which is much faster
 
 
 def spend(frame: list[Any], steps: int) -> None:
@@ -30,7 +30,7 @@ def charge(frame: list[Any], *values: Any) -> None:
     for value in values:
         kind = type(value)
         if kind is str or kind is bytes:
-            steps += len(value) // CHARACTERS_A_STEP
+            steps += len(value) // CHARACTERS_PER_STEP
         elif kind is list or kind is dict:
             steps += len(value)
     frame[0] -= steps
@@ -52,7 +52,7 @@ def charge_nested(frame: list[Any], *values: Any) -> None:
             waiting += value
             waiting += value.values()
         elif kind is str or kind is bytes:
-            spend(frame, len(value) // CHARACTERS_A_STEP)
+            spend(frame, len(value) // CHARACTERS_PER_STEP)
         elif kind is Optional:
             waiting.append(value.value)
 
@@ -72,8 +72,8 @@ def compare(frame: list[Any], left: Any, right: Any) -> bool:
         )
     if kind is Optional:
         return left.present == right.present and compare(frame, left.value, right.value)
-    if (kind is str or kind is bytes) and len(left) > COMPARED_A_STEP:
-        spend(frame, len(left) // COMPARED_A_STEP)
+    if (kind is str or kind is bytes) and len(left) > COMPARED_PER_STEP:
+        spend(frame, len(left) // COMPARED_PER_STEP)
     return bool(left == right)
 
 
@@ -84,6 +84,6 @@ def contains(frame: list[Any], container: Any, item: Any) -> bool:
             return item in container and not (isinstance(item, bool) and True not in container)
         except TypeError:
             return False
-    if type(item) is str and len(item) <= COMPARED_A_STEP:
+    if type(item) is str and len(item) <= COMPARED_PER_STEP:
         return item in container
     return any(compare(frame, item, member) for member in container)

@@ -1,4 +1,4 @@
-"""What a compiled expression is made of: closures `frame -> value` for fields, calls and quantifiers."""
+"""The closures (`frame -> value`) from which the compiler builds field access, calls and comprehensions."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ Convert = Callable[[Frame, Any], Any]
 
 
 class NoSuchKeyError(EvaluationError):
-    """A key or an index that is not there."""
+    """A key is missing, or an index is out of range."""
 
 
 def converter(declared: Type) -> Convert | None:
-    """Converts a JSON value of a declared type and pays for it; None: the type needs no conversion."""
+    """Return a function that converts a JSON value to its CEL type and charges the budget, or None if none is needed."""
     adapt = adapter(declared)
     if adapt is None:
         return None
@@ -34,23 +34,23 @@ def converter(declared: Type) -> Convert | None:
 
 def has(operand: Code, key: str, through_optional: bool) -> Code:
     def run(frame: Frame) -> bool:
-        holder = operand(frame)
-        if through_optional or isinstance(holder, Optional):
-            if not holder.present:
+        container = operand(frame)
+        if through_optional or isinstance(container, Optional):
+            if not container.present:
                 return False
-            holder = holder.value
-        if not isinstance(holder, dict):
-            raise EvaluationError(f"no such key: {key}" if holder is None else f"no such overload: has({key})")
-        return holder.get(key) is not None
+            container = container.value
+        if not isinstance(container, dict):
+            raise EvaluationError(f"no such key: {key}" if container is None else f"no such overload: has({key})")
+        return container.get(key) is not None
 
     return run
 
 
 def field(operand: Code, key: str, convert: Convert | None) -> Code:
     def run(frame: Frame) -> Any:
-        holder = operand(frame)
+        container = operand(frame)
         try:
-            value = holder[key]
+            value = container[key]
         except (KeyError, TypeError):
             raise NoSuchKeyError(f"no such key: {key}") from None
         return value if convert is None else convert(frame, value)
@@ -60,35 +60,35 @@ def field(operand: Code, key: str, convert: Convert | None) -> Code:
 
 def dynamic_field(operand: Code, key: str) -> Code:
     def run(frame: Frame) -> Any:
-        holder = operand(frame)
-        if isinstance(holder, Optional):
-            if not holder.present or key not in holder.value:
+        container = operand(frame)
+        if isinstance(container, Optional):
+            if not container.present or key not in container.value:
                 return NONE
-            return Optional(True, holder.value[key])
-        if not isinstance(holder, dict) or key not in holder:
+            return Optional(True, container.value[key])
+        if not isinstance(container, dict) or key not in container:
             raise NoSuchKeyError(f"no such key: {key}")
-        return holder[key]
+        return container[key]
 
     return run
 
 
 def optional_field(operand: Code, key: str, convert: Convert | None) -> Code:
     def run(frame: Frame) -> Optional:
-        holder = operand(frame)
-        if isinstance(holder, Optional):
-            if not holder.present:
+        container = operand(frame)
+        if isinstance(container, Optional):
+            if not container.present:
                 return NONE
-            holder = holder.value
-        if not isinstance(holder, dict) or holder.get(key) is None:
+            container = container.value
+        if not isinstance(container, dict) or container.get(key) is None:
             return NONE
-        value = holder[key]
+        value = container[key]
         return Optional(True, value if convert is None else convert(frame, value))
 
     return run
 
 
 def sorted_by(frame: Frame, keyed: list[tuple[Any, Any]]) -> list[Any]:
-    """The second of each pair, in the order of the first."""
+    """Sort (key, value) pairs by key, and return the values."""
     charge_nested(frame, *(key for key, _ in keyed))
     if len({kind_of(key) for key, _ in keyed}) > 1:
         raise EvaluationError("list elements must have the same type")
@@ -97,14 +97,14 @@ def sorted_by(frame: Frame, keyed: list[tuple[Any, Any]]) -> list[Any]:
 
 def entries(frame: Frame, maps: Iterable[dict[Any, Any]]) -> dict[Any, Any]:
     """Merge several maps into one."""
-    out: dict[Any, Any] = {}
-    for one in maps:
-        spend(frame, len(one))
-        for key, value in one.items():
-            if key in out:
+    result: dict[Any, Any] = {}
+    for mapping in maps:
+        spend(frame, len(mapping))
+        for key, value in mapping.items():
+            if key in result:
                 raise EvaluationError(f"insert failed: key {key} already exists")
-            out[key] = value
-    return out
+            result[key] = value
+    return result
 
 
 def member(frame: Frame, container: Any, key: Any, convert: Convert | None) -> Any:
@@ -127,13 +127,13 @@ def member(frame: Frame, container: Any, key: Any, convert: Convert | None) -> A
     return value if convert is None else convert(frame, value)
 
 
-def invoked(overload: Overload, codes: Sequence[Code]) -> Code:
+def static_call(overload: Overload, codes: Sequence[Code]) -> Code:
     function, sized = overload.function, overload.sized
     if len(codes) == 1 and not overload.metered:
-        (only,) = codes
+        (argument,) = codes
 
         def run_one(frame: Frame) -> Any:
-            value = only(frame)
+            value = argument(frame)
             if sized:
                 sized(frame, value)
             return function(value)
@@ -145,11 +145,11 @@ def invoked(overload: Overload, codes: Sequence[Code]) -> Code:
     return lambda frame: _call(overload, frame, [code(frame) for code in codes])
 
 
-def dispatched(name: str, overloads: Sequence[Overload], codes: Sequence[Code]) -> Code:
+def dynamic_call(name: str, overloads: Sequence[Overload], codes: Sequence[Code]) -> Code:
     def run(frame: Frame) -> Any:
         values = [code(frame) for code in codes]
         for overload in overloads:
-            if all(is_of(wanted, value) for wanted, value in zip(overload.params, values, strict=True)):
+            if all(is_of(param_type, value) for param_type, value in zip(overload.params, values, strict=True)):
                 return _call(overload, frame, values)
         raise EvaluationError(f"no such overload: {name}({', '.join(kind_of(value) for value in values)})")
 
@@ -165,20 +165,20 @@ def _call(overload: Overload, frame: Frame, values: list[Any]) -> Any:
     return result
 
 
-def quantified(rounds: Callable[[Frame], Any], body: Code, *, decides: bool) -> Code:
+def quantifier(iterate: Callable[[Frame], Any], body: Code, *, short_circuit: bool) -> Code:
     def run(frame: Frame) -> bool:
         problem: EvaluationError | None = None
-        for _ in rounds(frame):
+        for _ in iterate(frame):
             try:
-                if body(frame) is decides:
-                    return bool(decides)
+                if body(frame) is short_circuit:
+                    return bool(short_circuit)
             except CostError:
                 raise
             except EvaluationError as error:
                 problem = problem or error
         if problem is not None:
             raise problem
-        return not decides
+        return not short_circuit
 
     return run
 
@@ -189,21 +189,21 @@ def _identity(declared: Type, member: Any) -> Any:
     return member
 
 
-def same_members(frame: Frame, one: list[Any], other: list[Any]) -> bool:
-    """Whether two lists hold the same members in any order. Lists of sets and maps hold no member twice."""
-    spend(frame, len(one) * len(other))
-    return len(one) == len(other) and all(any(compare(frame, a, b) for b in other) for a in one)
+def same_members(frame: Frame, left: list[Any], right: list[Any]) -> bool:
+    """Whether two lists have the same items in any order. Assumes no duplicates, as in lists of type set or map."""
+    spend(frame, len(left) * len(right))
+    return len(left) == len(right) and all(any(compare(frame, a, b) for b in right) for a in left)
 
 
-def merged(declared: Type, one: list[Any], other: list[Any], frame: Frame) -> list[Any]:
-    spend(frame, len(one) + (len(one) + len(other) // 2) * len(other))
-    out = list(one)
-    for member in other:
-        wanted = _identity(declared, member)
-        for index, present in enumerate(out):
-            if compare(frame, _identity(declared, present), wanted):
-                out[index] = member
+def merged(declared: Type, left: list[Any], right: list[Any], frame: Frame) -> list[Any]:
+    spend(frame, len(left) + (len(left) + len(right) // 2) * len(right))
+    result = list(left)
+    for member in right:
+        identity = _identity(declared, member)
+        for index, existing in enumerate(result):
+            if compare(frame, _identity(declared, existing), identity):
+                result[index] = member
                 break
         else:
-            out.append(member)
-    return out
+            result.append(member)
+    return result

@@ -1,17 +1,15 @@
-"""From the tree to a checked program of closures.
+"""Type-checks a CEL syntax tree and compiles it to closures.
 
-One pass does both: of each part it learns the type, refusing what can never work (unknown fields, variables,
-functions; operands that do not fit), and makes a closure `frame -> value`. Where a type is only known at run time the
-fitting overload is chosen then.
+A single pass infers each node's type and builds its closure, `frame -> value`. It rejects unknown fields, variables and
+functions, and operands of the wrong type. If a type is only known at run time, the overload is chosen then. Checking
+and compiling share this module because each needs the other's cases.
 
-A frame is a list: the budget that is left, the patterns paid for, the variables, then those of comprehensions.
-Steps are counted where work can multiply: each round of a comprehension costs the size of its body, each call its
-own size and that of the values it goes through (`budget.py`). So the bound holds for any expression on any object, and
-nothing here needs a timer.
+A frame is a list: the remaining budget, the regular expressions already charged for, the variables, and then the
+comprehension variables. Each iteration of a comprehension costs the size of its body, and each call costs the size of
+the values that it scans (`budget.py`). This bounds the run time of any expression on any object without a timer.
 
-Every part of the grammar is checked and compiled together: if they were split, each half would need the other's cases.
-
-`&&`, `||`, `all` and `exists` absorb errors as the specification asks: a side that decides makes the other's error moot.
+As the specification requires, `&&`, `||`, `all` and `exists` ignore an operand's error if another operand determines
+the result.
 """
 
 from __future__ import annotations
@@ -83,9 +81,9 @@ class Program:
     """A compiled expression.
 
     Attributes:
-        type: its result's.
+        type: the type of its result.
         names: the variables that it uses.
-        cost: the most steps that it may take, by cel-go's estimate; 0: not estimated.
+        cost: its worst-case cost by cel-go's estimate, or 0 if that was not computed.
     """
 
     source: str
@@ -97,13 +95,13 @@ class Program:
     cost: int = 0
 
     def run(self, values: Mapping[str, Any], budget: list[int] | None = None) -> Any:
-        """Evaluate. `budget` is a list of one number, the steps that are left for this and further runs.
+        """Evaluate the expression. `budget` is a one-item list of the remaining steps, which several runs can share.
 
         Raises:
-            EvaluationError: it has no value for these variables; CostError when it took too many steps.
+            EvaluationError: evaluation failed. CostError, a subclass, if it exceeded the budget.
         """
-        left = BUDGET if budget is None else min(budget[0], BUDGET)
-        frame: Frame = [left - self.size, set(), *(values.get(name) for name in self.variables)]
+        allowance = BUDGET if budget is None else min(budget[0], BUDGET)
+        frame: Frame = [allowance - self.size, set(), *(values.get(name) for name in self.variables)]
         if frame[0] < 0:
             raise CostError
         try:
@@ -120,7 +118,7 @@ class Program:
             raise EvaluationError(f"no such overload: {error}") from None
         finally:
             if budget is not None:
-                budget[0] -= left - frame[0]
+                budget[0] -= allowance - frame[0]
 
 
 def compile_expression(
@@ -132,30 +130,31 @@ def compile_expression(
 ) -> Program:
     """Parse and check an expression over these variables. Raises CompileError.
 
-    `constructs`: the types that objects may be made of, by name; one without fields is open: it has any, and types below it.
-    `size_of`: sizes of the variables' values; with it the program says what it may cost.
+    `constructs` has the object types that the expression may construct, by name. A type without fields is open: it
+    accepts any field, and has nested types such as `Object.spec`. If `size_of` gives the maximum sizes of the
+    variables' values, the program gets a cost estimate.
     """
     tree = parse(source)
     if not source.strip():
         raise CompileError(source, 0, "the expression is empty")
     compiler = _Compiler(source, variables, constructs or {})
     try:
-        found, code = compiler.of(tree)
+        result_type, code = compiler.compile(tree)
     except RecursionError:
         raise CompileError(source, 0, "the expression is nested too deeply") from None
-    wanted = (result,) if isinstance(result, Type) else tuple(result)
-    if not any(is_assignable(one, found, {}) for one in wanted):
-        raise ResultTypeError(source, f"must evaluate to {' or '.join(map(str, wanted))}")
+    allowed_types = (result,) if isinstance(result, Type) else tuple(result)
+    if not any(is_assignable(allowed, result_type, {}) for allowed in allowed_types):
+        raise ResultTypeError(source, f"must evaluate to {' or '.join(map(str, allowed_types))}")
     cost = estimate(tree, compiler.types, size_of) if size_of is not None else 0
-    return Program(source, found, frozenset(compiler.used), tuple(variables), compiler.size, code, cost)
+    return Program(source, result_type, frozenset(compiler.used), tuple(variables), compiler.size, code, cost)
 
 
 class ResultTypeError(CompileError):
     """An expression whose result does not have the required type."""
 
-    def __init__(self, source: str, why: str) -> None:
-        super().__init__(source, 0, why)
-        self.args = (why,)
+    def __init__(self, source: str, message: str) -> None:
+        super().__init__(source, 0, message)
+        self.args = (message,)
 
 
 class _Compiler:
@@ -166,22 +165,22 @@ class _Compiler:
         self.outer = dict(self.slots)
         self.next_slot = len(variables) + PATTERNS + 1
         self.used: set[str] = set()
-        self.types: dict[int, Type] = {}  # of every part, by its identity
+        self.types: dict[int, Type] = {}  # the type of each node, by id(node)
         self.size = 0
 
-    def error(self, tree: Tree, why: str) -> CompileError:
-        return CompileError(self.source, tree.position, why)
+    def error(self, tree: Tree, message: str) -> CompileError:
+        return CompileError(self.source, tree.position, message)
 
-    def of(self, tree: Tree) -> tuple[Type, Code]:
-        kind, code = self._of(tree)
-        if kind.args and _parts(kind) > TYPE_PARTS_MAX:
+    def compile(self, tree: Tree) -> tuple[Type, Code]:
+        kind, code = self._compile(tree)
+        if kind.args and _type_size(kind) > TYPE_PARTS_MAX:
             raise self.error(
                 tree, f"the type of this value is nested too deeply: at most {TYPE_PARTS_MAX} parts are accepted"
             )
         self.types[id(tree)] = kind
         return kind, code
 
-    def _of(self, tree: Tree) -> tuple[Type, Code]:
+    def _compile(self, tree: Tree) -> tuple[Type, Code]:
         self.size += 1
         match tree:
             case Literal():
@@ -203,14 +202,14 @@ class _Compiler:
     # --- names and fields ---
 
     def name(self, tree: Name) -> tuple[Type, Code]:
-        found = self.slots.get(tree.name)
-        if found is None:
-            named = _TYPE_NAMES.get(tree.name)
-            if named is None:
+        variable = self.slots.get(tree.name)
+        if variable is None:
+            named_type = _TYPE_NAMES.get(tree.name)
+            if named_type is None:
                 raise self.error(tree, f"undeclared reference to '{tree.name}' (in container '')")
-            return types.TYPE, lambda _: named
-        slot, kind = found
-        if self.outer.get(tree.name) == found:
+            return types.TYPE, lambda _: named_type
+        slot, kind = variable
+        if self.outer.get(tree.name) == variable:
             self.used.add(tree.name)
         convert = closures.converter(kind)
         if convert is not None:
@@ -221,33 +220,33 @@ class _Compiler:
     def select(self, tree: Select, *, test: bool = False) -> tuple[Type, Code]:
         dotted = qualified(tree)
         if dotted in ("google.protobuf.Timestamp", "google.protobuf.Duration"):
-            named = types.TIMESTAMP if dotted.endswith("Timestamp") else types.DURATION
-            return types.TYPE, lambda _: named
-        given, operand = self.of(tree.operand)
+            named_type = types.TIMESTAMP if dotted.endswith("Timestamp") else types.DURATION
+            return types.TYPE, lambda _: named_type
+        declared, operand = self.compile(tree.operand)
         key, field = tree.field, DYN
-        through_optional = given.kind == "optional"
-        holder = given.args[0] if through_optional else given
-        match holder.kind:
+        through_optional = declared.kind == "optional"
+        operand_type = declared.args[0] if through_optional else declared
+        match operand_type.kind:
             case "object":
-                if key not in holder.fields and f"__{key}__" in holder.fields:
+                if key not in operand_type.fields and f"__{key}__" in operand_type.fields:
                     key = f"__{key}__"  # a reserved word needs no escaping where only a field can appear
-                if key not in holder.fields:
+                if key not in operand_type.fields:
                     raise self.error(tree, f"undefined field '{key}'")
-                field = holder.fields[key]
+                field = operand_type.fields[key]
                 key = unescaped(key)
             case "map":
-                field = holder.args[1]
+                field = operand_type.args[1]
             case "dyn":
                 pass
             case _:
-                raise self.error(tree, f"type '{holder}' does not support field selection")
+                raise self.error(tree, f"type '{operand_type}' does not support field selection")
         convert = closures.converter(field)
         if test:
             return BOOL, closures.has(operand, key, through_optional)
         if tree.optional or through_optional:
             kind = field if field.kind == "optional" else types.optional_of(field)
             return kind, closures.optional_field(operand, key, convert)
-        if holder.kind == "dyn":
+        if operand_type.kind == "dyn":
             return DYN, closures.dynamic_field(operand, key)
         return field, closures.field(operand, key, convert)
 
@@ -256,8 +255,8 @@ class _Compiler:
     def list(self, tree: ListExpression) -> tuple[Type, Code]:
         item: Type | None = None
         parts: list[tuple[Code, bool]] = []
-        for one, optional in tree.items:
-            kind, code = self.of(one)
+        for element, optional in tree.items:
+            kind, code = self.compile(element)
             if optional:
                 kind = kind.args[0] if kind.kind == "optional" else DYN
             item = kind if item is None else joined(item, kind)
@@ -267,14 +266,14 @@ class _Compiler:
             return list_of(item or DYN), lambda frame: [code(frame) for code in codes]
 
         def run(frame: Frame) -> list[Any]:
-            out = []
+            result = []
             for code, optional in parts:
                 value = code(frame)
                 if not optional:
-                    out.append(value)
+                    result.append(value)
                 elif value.present:
-                    out.append(value.value)
-            return out
+                    result.append(value.value)
+            return result
 
         return list_of(item or DYN), run
 
@@ -282,9 +281,9 @@ class _Compiler:
         key: Type | None = None
         value: Type | None = None
         parts: list[tuple[Code, Code, bool]] = []
-        for one, other, optional in tree.entries:
-            key_type, key_code = self.of(one)
-            value_type, value_code = self.of(other)
+        for key_tree, value_tree, optional in tree.entries:
+            key_type, key_code = self.compile(key_tree)
+            value_type, value_code = self.compile(value_tree)
             if optional:
                 value_type = value_type.args[0] if value_type.kind == "optional" else DYN
             key = key_type if key is None else joined(key, key_type)
@@ -292,26 +291,24 @@ class _Compiler:
             parts.append((key_code, value_code, optional))
 
         def run(frame: Frame) -> dict[Any, Any]:
-            out: dict[Any, Any] = {}
+            result: dict[Any, Any] = {}
             for key_code, value_code, optional in parts:
-                name, found = key_code(frame), value_code(frame)
+                name, entry_value = key_code(frame), value_code(frame)
                 if isinstance(name, list | dict | float):
                     raise EvaluationError(f"unsupported key type: {kind_of(name)}")
                 if optional:
-                    if not found.present:
+                    if not entry_value.present:
                         continue
-                    found = found.value
-                if name in out:
+                    entry_value = entry_value.value
+                if name in result:
                     raise EvaluationError(f"Failed with repeated key: {name}")
-                out[name] = found
-            return out
+                result[name] = entry_value
+            return result
 
         return map_of(key or DYN, value or DYN), run
 
     def struct(self, tree: StructExpression) -> tuple[Type, Code]:
-        """An object of a constructible type. Below an open one, a field's type is named after its path:
-        `Object.spec` at `spec`.
-        """
+        """Compile an object construction. In an open type, a nested object's type must match its path: `Object.spec`."""
         root = self.constructs.get(tree.name.partition(".")[0])
         if root is None or (root.fields and root.name != tree.name):
             raise self.error(tree, f"undeclared reference to '{tree.name}' (in container '')")
@@ -319,29 +316,31 @@ class _Compiler:
         for name, value, optional in tree.fields:
             if root.fields and name not in root.fields:
                 raise self.error(value, f"undefined field '{name}'")
-            kind, code = self.of(value)
+            kind, code = self.compile(value)
             if optional:
                 kind = kind.args[0] if kind.kind == "optional" else DYN
-            wanted = root.fields.get(name, DYN)
-            if not is_assignable(wanted, kind, {}):
-                raise self.error(value, f"expected type of field '{name}' is '{wanted}' but provided type is '{kind}'")
-            inner = kind.item if kind.kind == "list" else kind
-            if not root.fields and inner.kind == "object" and inner.name != f"{tree.name}.{name}":
+            expected = root.fields.get(name, DYN)
+            if not is_assignable(expected, kind, {}):
+                raise self.error(
+                    value, f"expected type of field '{name}' is '{expected}' but provided type is '{kind}'"
+                )
+            item_type = kind.item if kind.kind == "list" else kind
+            if not root.fields and item_type.kind == "object" and item_type.name != f"{tree.name}.{name}":
                 raise self.error(
                     value,
-                    f"unexpected type name '{inner}', expected '{tree.name}.{name}', which matches field name path",
+                    f"unexpected type name '{item_type}', expected '{tree.name}.{name}', which matches field name path",
                 )
             parts.append((unescaped(name), code, optional))
 
         def run(frame: Frame) -> dict[str, Any]:
-            out: dict[str, Any] = {}
+            result: dict[str, Any] = {}
             for name, code, optional in parts:
                 value = code(frame)
                 if not optional:
-                    out[name] = value
+                    result[name] = value
                 elif value.present:
-                    out[name] = value.value
-            return out
+                    result[name] = value.value
+            return result
 
         return Type("object", name=tree.name), run
 
@@ -370,7 +369,7 @@ class _Compiler:
         return self.function(tree)
 
     def boolean(self, tree: Tree, function: str) -> Code:
-        kind, code = self.of(tree)
+        kind, code = self.compile(tree)
         if kind.kind not in ("bool", "dyn"):
             raise self.error(
                 tree, f"expected type 'bool' but found '{kind}'" if not function else _no_overload(function, (kind,))
@@ -387,9 +386,9 @@ class _Compiler:
         return checked
 
     def logical(self, tree: Call) -> tuple[Type, Code]:
-        decides: bool = tree.function == "_||_"
-        left_type, left = self.of(tree.args[0])
-        right_type, right = self.of(tree.args[1])
+        short_circuit: bool = tree.function == "_||_"
+        left_type, left = self.compile(tree.args[0])
+        right_type, right = self.compile(tree.args[1])
         for kind in (left_type, right_type):
             if kind.kind not in ("bool", "dyn"):
                 raise self.error(tree, _no_overload(tree.function, (left_type, right_type)))
@@ -400,14 +399,14 @@ class _Compiler:
             except CostError:
                 raise
             except EvaluationError:
-                if right(frame) is decides:
-                    return bool(decides)
+                if right(frame) is short_circuit:
+                    return bool(short_circuit)
                 raise
-            if value is decides:
-                return bool(decides)
+            if value is short_circuit:
+                return bool(short_circuit)
             if not isinstance(value, bool):
-                if right(frame) is decides:
-                    return bool(decides)
+                if right(frame) is short_circuit:
+                    return bool(short_circuit)
                 raise EvaluationError("no such overload")
             other = right(frame)
             if not isinstance(other, bool):
@@ -418,16 +417,16 @@ class _Compiler:
 
     def conditional(self, tree: Call) -> tuple[Type, Code]:
         condition = self.boolean(tree.args[0], "_?_:_")
-        then_type, then = self.of(tree.args[1])
-        else_type, otherwise = self.of(tree.args[2])
-        both = joined(then_type, else_type)
-        if both.kind == "dyn" and "dyn" not in (then_type.kind, else_type.kind):
+        then_type, then = self.compile(tree.args[1])
+        else_type, otherwise = self.compile(tree.args[2])
+        result_type = joined(then_type, else_type)
+        if result_type.kind == "dyn" and "dyn" not in (then_type.kind, else_type.kind):
             raise self.error(tree, _no_overload("_?_:_", (BOOL, then_type, else_type)))
-        return both, lambda frame: then(frame) if condition(frame) else otherwise(frame)
+        return result_type, lambda frame: then(frame) if condition(frame) else otherwise(frame)
 
     def equality(self, tree: Call) -> tuple[Type, Code]:
-        left_type, left = self.of(tree.args[0])
-        right_type, right = self.of(tree.args[1])
+        left_type, left = self.compile(tree.args[0])
+        right_type, right = self.compile(tree.args[1])
         if not is_assignable(left_type, right_type, {}) and not is_assignable(right_type, left_type, {}):
             raise self.error(tree, _no_overload(tree.function, (left_type, right_type)))
         negated = tree.function == "_!=_"
@@ -435,49 +434,49 @@ class _Compiler:
         unordered = declared in ("set", "map") and left_type.kind == right_type.kind == "list"
 
         def run(frame: Frame) -> bool:
-            one, other = left(frame), right(frame)
+            left_value, right_value = left(frame), right(frame)
             if unordered:
-                return closures.same_members(frame, one, other) is not negated
-            return compare(frame, one, other) is not negated
+                return closures.same_members(frame, left_value, right_value) is not negated
+            return compare(frame, left_value, right_value) is not negated
 
         return BOOL, run
 
     def index(self, tree: Call) -> tuple[Type, Code]:
-        holder, operand = self.of(tree.args[0])
-        key_type, key = self.of(tree.args[1])
+        operand_type, operand = self.compile(tree.args[0])
+        key_type, key = self.compile(tree.args[1])
         optional = tree.function == "_[?_]"
-        through = holder.kind == "optional"
-        holder = holder.args[0] if through else holder
-        match holder.kind:
+        through_optional = operand_type.kind == "optional"
+        operand_type = operand_type.args[0] if through_optional else operand_type
+        match operand_type.kind:
             case "list":
-                good, item = key_type.kind in ("int", "uint", "double", "dyn"), holder.item
+                indexable, item = key_type.kind in ("int", "uint", "double", "dyn"), operand_type.item
             case "map":
-                good, item = (
-                    is_assignable(holder.args[0], key_type, {}) or key_type.kind in ("int", "uint", "double"),
-                    holder.item,
+                indexable, item = (
+                    is_assignable(operand_type.args[0], key_type, {}) or key_type.kind in ("int", "uint", "double"),
+                    operand_type.item,
                 )
             case "dyn":
-                good, item = True, DYN
+                indexable, item = True, DYN
             case _:
-                good, item = False, DYN
-        if not good:
-            raise self.error(tree, _no_overload(tree.function, (holder, key_type)))
-        convert = closures.converter(item) if holder.kind != "dyn" else None
+                indexable, item = False, DYN
+        if not indexable:
+            raise self.error(tree, _no_overload(tree.function, (operand_type, key_type)))
+        convert = closures.converter(item) if operand_type.kind != "dyn" else None
 
-        def found(frame: Frame, container: Any, wanted: Any) -> Any:
-            return closures.member(frame, container, wanted, convert)
+        def lookup(frame: Frame, container: Any, key_value: Any) -> Any:
+            return closures.member(frame, container, key_value, convert)
 
-        if not optional and not through:
-            return item, lambda frame: found(frame, operand(frame), key(frame))
+        if not optional and not through_optional:
+            return item, lambda frame: lookup(frame, operand(frame), key(frame))
 
         def run(frame: Frame) -> Optional:
-            container, wanted = operand(frame), key(frame)
+            container, key_value = operand(frame), key(frame)
             if isinstance(container, Optional):
                 if not container.present:
                     return NONE
                 container = container.value
             try:
-                return Optional(True, found(frame, container, wanted))
+                return Optional(True, lookup(frame, container, key_value))
             except NoSuchKeyError:
                 return NONE
 
@@ -489,38 +488,39 @@ class _Compiler:
             dotted = f"{qualified(target)}.{name}"
             if dotted in FUNCTIONS and isinstance(target, Name) and target.name not in self.slots:
                 name, target = dotted, None
-        compiled = [self.of(arg) for arg in ((target, *tree.args) if target is not None else tree.args)]
-        given = tuple(kind for kind, _ in compiled)
+        compiled = [self.compile(arg) for arg in ((target, *tree.args) if target is not None else tree.args)]
+        arg_types = tuple(kind for kind, _ in compiled)
         codes = [code for _, code in compiled]
-        overloads = [one for one in FUNCTIONS.get(name, ()) if one.method == (target is not None)]
+        overloads = [overload for overload in FUNCTIONS.get(name, ()) if overload.method == (target is not None)]
         if not FUNCTIONS.get(name):
             raise self.error(tree, f"undeclared reference to '{name}' (in container '')")
-        fitting: list[tuple[Overload, Type]] = []
+        candidates: list[tuple[Overload, Type]] = []
         for overload in overloads:
-            bound: dict[str, Type] = {}
-            if len(overload.params) == len(given) and all(
-                is_assignable(wanted, kind, bound) for wanted, kind in zip(overload.params, given, strict=True)
+            type_bindings: dict[str, Type] = {}
+            if len(overload.params) == len(arg_types) and all(
+                is_assignable(param_type, kind, type_bindings)
+                for param_type, kind in zip(overload.params, arg_types, strict=True)
             ):
                 result = overload.result
-                fitting.append((overload, types.bind(result, bound)))
-        if not fitting:
-            raise self.error(tree, _no_overload(name, given, method=target is not None))
-        if name == "_+_" and given[0].kind == "list" and (given[0].list_type or given[1].list_type):
-            declared = given[0] if given[0].list_type else given[1]
+                candidates.append((overload, types.bind(result, type_bindings)))
+        if not candidates:
+            raise self.error(tree, _no_overload(name, arg_types, method=target is not None))
+        if name == "_+_" and arg_types[0].kind == "list" and (arg_types[0].list_type or arg_types[1].list_type):
+            declared = arg_types[0] if arg_types[0].list_type else arg_types[1]
             if declared.list_type in ("set", "map"):
                 left, right = codes
                 return declared, lambda frame: closures.merged(declared, left(frame), right(frame), frame)
-        result = fitting[0][1]
-        if any(str(other) != str(result) for _, other in fitting):
+        result = candidates[0][1]
+        if any(str(other) != str(result) for _, other in candidates):
             result = DYN
-        resolved = len(fitting) == 1 and all(_is_known(kind) for kind in given)
-        return result, closures.invoked(fitting[0][0], codes) if resolved else closures.dispatched(
-            name, [one for one, _ in fitting], codes
+        resolved = len(candidates) == 1 and all(_is_known(kind) for kind in arg_types)
+        return result, closures.static_call(candidates[0][0], codes) if resolved else closures.dynamic_call(
+            name, [overload for overload, _ in candidates], codes
         )
 
     # --- macros ---
 
-    def bound(self, tree: Tree, kind: Type) -> tuple[str, int, tuple[int, Type] | None]:
+    def bind(self, tree: Tree, kind: Type) -> tuple[str, int, tuple[int, Type] | None]:
         if not isinstance(tree, Name):
             raise self.error(tree, "argument must be a simple name")
         slot = self.next_slot
@@ -539,128 +539,134 @@ class _Compiler:
     def comprehension(self, tree: Call) -> tuple[Type, Code]:
         assert tree.target is not None
         name, args = tree.function, tree.args
-        holder, operand = self.of(tree.target)
-        two = name.startswith("transform") or (
+        operand_type, operand = self.compile(tree.target)
+        two_variables = name.startswith("transform") or (
             len(args) == _ONE_VARIABLE + 1 and name in ("all", "exists", "existsOne") and isinstance(args[1], Name)
         )
-        match holder.kind:
+        match operand_type.kind:
             case "list":
-                first, second = (INT, holder.item) if two else (holder.item, DYN)
+                first_type, second_type = (INT, operand_type.item) if two_variables else (operand_type.item, DYN)
             case "map":
-                first, second = holder.args
+                first_type, second_type = operand_type.args
             case "dyn":
-                first, second = DYN, DYN
+                first_type, second_type = DYN, DYN
             case _:
                 raise self.error(
                     tree,
-                    f"expression of type '{holder}' cannot be range of a comprehension (must be list, map, or dynamic)",
+                    f"expression of type '{operand_type}' cannot be range of a comprehension (must be list, map, or dynamic)",
                 )
-        body = args[2:] if two else args[1:]
+        body = args[2:] if two_variables else args[1:]
         if len(body) not in ((1, 2) if name in _FILTERING else (1,)):
-            raise self.error(tree, _no_overload(name, (holder,), method=True))
-        name_one, slot, shadow_one = self.bound(args[0], first)
-        if two:
-            name_two, second_slot, shadow_two = self.bound(args[1], second)
-        before = self.size
+            raise self.error(tree, _no_overload(name, (operand_type,), method=True))
+        first_name, slot, first_shadowed = self.bind(args[0], first_type)
+        if two_variables:
+            second_name, second_slot, second_shadowed = self.bind(args[1], second_type)
+        size_before = self.size
         codes: list[Code] = []
-        found: Type = DYN
+        body_type: Type = DYN
         for part in body[:-1]:
             codes.append(self.boolean(part, ""))
         if name in _FILTERING or name == "sortBy":
-            found, code = self.of(body[-1])
-            if (name == "sortBy" and (holder.kind == "map" or found.kind not in _ORDERED)) or (
-                name == "transformMapEntry" and found.kind not in ("map", "dyn")
+            body_type, code = self.compile(body[-1])
+            if (name == "sortBy" and (operand_type.kind == "map" or body_type.kind not in _ORDERED)) or (
+                name == "transformMapEntry" and body_type.kind not in ("map", "dyn")
             ):
-                raise self.error(tree, _no_overload(name, (holder, found), method=True))
+                raise self.error(tree, _no_overload(name, (operand_type, body_type), method=True))
         else:
             code = self.boolean(body[-1], "")
         codes.append(code)
-        cost = self.size - before + 1
-        if two:
-            self.unbind(name_two, shadow_two)
-        self.unbind(name_one, shadow_one)
-        top = self.next_slot
+        cost = self.size - size_before + 1
+        if two_variables:
+            self.unbind(second_name, second_shadowed)
+        self.unbind(first_name, first_shadowed)
+        frame_size = self.next_slot
 
-        def rounds(frame: Frame) -> Any:
+        def iterate(frame: Frame) -> Any:
             container = operand(frame)
             if isinstance(container, dict):
-                pairs: Any = container.items() if two else zip(container, container, strict=True)
+                pairs: Any = container.items() if two_variables else zip(container, container, strict=True)
             elif isinstance(container, list):
-                pairs = enumerate(container) if two else zip(container, container, strict=True)
+                pairs = enumerate(container) if two_variables else zip(container, container, strict=True)
             else:
                 raise EvaluationError("no such overload")
-            while len(frame) < top:
+            while len(frame) < frame_size:
                 frame.append(None)
-            for one, other in pairs:
+            for first_value, second_value in pairs:
                 frame[0] -= cost
                 if frame[0] < 0:
                     raise CostError
-                frame[slot] = one
-                if two:
-                    frame[second_slot] = other
-                yield one, other
+                frame[slot] = first_value
+                if two_variables:
+                    frame[second_slot] = second_value
+                yield first_value, second_value
 
         match name:
             case "all" | "exists":
-                return BOOL, closures.quantified(rounds, codes[0], decides=name == "exists")
+                return BOOL, closures.quantifier(iterate, codes[0], short_circuit=name == "exists")
             case "exists_one" | "existsOne":
-                return BOOL, lambda frame: sum(1 for _ in rounds(frame) if codes[0](frame)) == 1
+                return BOOL, lambda frame: sum(1 for _ in iterate(frame) if codes[0](frame)) == 1
             case "filter":
-                return list_of(first), lambda frame: [one for one, _ in rounds(frame) if codes[0](frame)]
+                return list_of(first_type), lambda frame: [
+                    first_value for first_value, _ in iterate(frame) if codes[0](frame)
+                ]
             case "sortBy":
-                return list_of(first), lambda frame: closures.sorted_by(
-                    frame, [(code(frame), one) for one, _ in rounds(frame)]
+                return list_of(first_type), lambda frame: closures.sorted_by(
+                    frame, [(code(frame), first_value) for first_value, _ in iterate(frame)]
                 )
             case "transformMapEntry":
-                value, keeps = codes[-1], codes[0] if len(codes) > 1 else lambda _: True
-                return found, lambda frame: closures.entries(
-                    frame, (value(frame) for _ in rounds(frame) if keeps(frame))
+                value, predicate = codes[-1], codes[0] if len(codes) > 1 else lambda _: True
+                return body_type, lambda frame: closures.entries(
+                    frame, (value(frame) for _ in iterate(frame) if predicate(frame))
                 )
             case "transformMap":
                 value = codes[-1]
                 if len(codes) == 1:
-                    return map_of(first, found), lambda frame: {one: value(frame) for one, _ in rounds(frame)}
-                return map_of(first, found), lambda frame: {
-                    one: value(frame) for one, _ in rounds(frame) if codes[0](frame)
+                    return map_of(first_type, body_type), lambda frame: {
+                        first_value: value(frame) for first_value, _ in iterate(frame)
+                    }
+                return map_of(first_type, body_type), lambda frame: {
+                    first_value: value(frame) for first_value, _ in iterate(frame) if codes[0](frame)
                 }
         value = codes[-1]
         if len(codes) == 1:
-            return list_of(found), lambda frame: [value(frame) for _ in rounds(frame)]
-        return list_of(found), lambda frame: [value(frame) for _ in rounds(frame) if codes[0](frame)]
+            return list_of(body_type), lambda frame: [value(frame) for _ in iterate(frame)]
+        return list_of(body_type), lambda frame: [value(frame) for _ in iterate(frame) if codes[0](frame)]
 
     def opt_map(self, tree: Call) -> tuple[Type, Code]:
         assert tree.target is not None
-        holder, operand = self.of(tree.target)
-        if holder.kind not in ("optional", "dyn"):
-            raise self.error(tree, _no_overload(tree.function, (holder,), method=True))
-        name, slot, shadowed = self.bound(tree.args[0], holder.args[0] if holder.args else DYN)
-        found, code = self.of(tree.args[1])
+        operand_type, operand = self.compile(tree.target)
+        if operand_type.kind not in ("optional", "dyn"):
+            raise self.error(tree, _no_overload(tree.function, (operand_type,), method=True))
+        name, slot, shadowed = self.bind(tree.args[0], operand_type.args[0] if operand_type.args else DYN)
+        body_type, code = self.compile(tree.args[1])
         self.unbind(name, shadowed)
-        flat, top = tree.function == "optFlatMap", self.next_slot
-        if flat and found.kind not in ("optional", "dyn"):
-            raise self.error(tree, _no_overload(tree.function, (holder, found), method=True))
+        flat, frame_size = tree.function == "optFlatMap", self.next_slot
+        if flat and body_type.kind not in ("optional", "dyn"):
+            raise self.error(tree, _no_overload(tree.function, (operand_type, body_type), method=True))
 
         def run(frame: Frame) -> Optional:
-            given = operand(frame)
-            if not given.present:
+            optional = operand(frame)
+            if not optional.present:
                 return NONE
-            while len(frame) < top:
+            while len(frame) < frame_size:
                 frame.append(None)
-            frame[slot] = given.value
+            frame[slot] = optional.value
             value = code(frame)
             return value if flat else Optional(True, value)
 
-        return found if flat else types.optional_of(found), run
+        return body_type if flat else types.optional_of(body_type), run
 
 
-def _parts(kind: Type) -> int:
-    return 1 + sum(map(_parts, kind.args))
+def _type_size(kind: Type) -> int:
+    return 1 + sum(map(_type_size, kind.args))
 
 
 def _is_known(kind: Type) -> bool:
     return kind.kind != "dyn"
 
 
-def _no_overload(function: str, given: Sequence[Type], *, method: bool = False) -> str:
-    shown = f"{given[0]}.({', '.join(map(str, given[1:]))})" if method else f"({', '.join(map(str, given))})"
-    return f"found no matching overload for '{function}' applied to '{shown}'"
+def _no_overload(function: str, arg_types: Sequence[Type], *, method: bool = False) -> str:
+    signature = (
+        f"{arg_types[0]}.({', '.join(map(str, arg_types[1:]))})" if method else f"({', '.join(map(str, arg_types))})"
+    )
+    return f"found no matching overload for '{function}' applied to '{signature}'"

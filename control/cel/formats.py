@@ -18,20 +18,20 @@ _NAME = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """A format: returns why a string does not match it, or None."""
+    """A named format. `problem` returns why a string does not match it, or None."""
 
     name: str
     problem: Callable[[str], str | None]
     CEL = "format"
 
 
-def _matcher(pattern: str, limit: int, what: str) -> Callable[[str], str | None]:
+def _matcher(pattern: str, limit: int, message: str) -> Callable[[str], str | None]:
     compiled = re.compile(pattern)
 
     def problem(text: str) -> str | None:
         if len(text) > limit:
             return f"must be no more than {limit} characters"
-        return None if compiled.fullmatch(text) else f"{what} (regex used for validation is '{pattern}')"
+        return None if compiled.fullmatch(text) else f"{message} (regex used for validation is '{pattern}')"
 
     return problem
 
@@ -101,8 +101,8 @@ def _time(text: str) -> str | None:
 
 
 NAMED: Final = {
-    known.name: known
-    for known in (
+    named_format.name: named_format
+    for named_format in (
         Format("dns1123Label", _label),
         Format("dns1123Subdomain", _subdomain),
         Format("dns1035Label", _label_1035),

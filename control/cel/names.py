@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-_WORDS: Final = frozenset(
+_RESERVED_WORDS: Final = frozenset(
     (
         "as",
         "break",
@@ -28,21 +28,23 @@ _WORDS: Final = frozenset(
 
 
 def escaped(name: str) -> str | None:
-    """A property's name as written in expressions (`__dot__` and the like; reserved words in underscores); None if it
-    can't be.
-    """
-    if name in ("true", "false", "null", "in") or name in _WORDS:
+    """Escape a property name for CEL (`a__dot__b`, `__namespace__`). Return None if it cannot become an identifier."""
+    if name in ("true", "false", "null", "in") or name in _RESERVED_WORDS:
         return f"__{name}__"
-    out = (
+    result = (
         name.replace("__", "__underscores__").replace(".", "__dot__").replace("-", "__dash__").replace("/", "__slash__")
     )
-    return out if out.isidentifier() and out.isascii() else None
+    return result if result.isidentifier() and result.isascii() else None
 
 
 def unescaped(name: str) -> str:
-    """The property that an expression's name means."""
+    """Return the property name for an escaped identifier."""
     inner = name[2:-2]
-    if name.startswith("__") and name.endswith("__") and (inner in _WORDS or inner in ("true", "false", "null", "in")):
+    if (
+        name.startswith("__")
+        and name.endswith("__")
+        and (inner in _RESERVED_WORDS or inner in ("true", "false", "null", "in"))
+    ):
         return inner
-    out = name.replace("__dot__", ".").replace("__dash__", "-").replace("__slash__", "/")
-    return out.replace("__underscores__", "__")
+    result = name.replace("__dot__", ".").replace("__dash__", "-").replace("__slash__", "/")
+    return result.replace("__underscores__", "__")

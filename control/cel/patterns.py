@@ -35,7 +35,7 @@ class _Cache:
 
 
 def _compile(pattern: str) -> tuple[Any, int]:
-    """The compiled pattern or the reason why it is invalid, and its size."""
+    """Return the compiled pattern or the reason why it is invalid, and its size."""
     options = re2.Options()
     options.log_errors = False
     try:
@@ -51,7 +51,7 @@ _CACHE: Final = _Cache()
 
 
 def regex(pattern: str) -> Any:
-    """A compiled pattern. Raises EvaluationError."""
+    """Return a compiled pattern. Raises EvaluationError."""
     compiled = _CACHE.get(pattern)[0]
     if isinstance(compiled, str):
         raise EvaluationError(f"error parsing regexp: {compiled}")
@@ -59,5 +59,5 @@ def regex(pattern: str) -> Any:
 
 
 def pattern_size(pattern: str) -> int:
-    """What compiling a pattern costs, in instructions; also of an invalid pattern."""
+    """Return the cost of compiling a pattern, in RE2 instructions. An invalid pattern has a cost too."""
     return _CACHE.get(pattern)[1]

@@ -1,4 +1,4 @@
-"""CEL's grammar: text to a tree (github.com/google/cel-spec, doc/langdef.md).
+"""Parses CEL source into a syntax tree (github.com/google/cel-spec, doc/langdef.md).
 
 A recursive-descent parser, one function for each level of precedence. Macros (`has`, `all`, `map`, …) are calls here;
 the compiler knows them. Optional syntax (`a.?b`, `a[?b]`, `[?a]`, `{?k: v}`) is always on, as in Kubernetes.
@@ -46,7 +46,7 @@ _ESCAPES: Final = {
 
 
 class CompileError(ValueError):
-    """An expression that can't be compiled; the message shows the place."""
+    """An expression cannot be compiled. The message points at the error's position."""
 
     def __init__(self, source: str, position: int, why: str) -> None:
         before = source[:position]
@@ -114,12 +114,12 @@ Tree = Literal | Name | Select | Call | ListExpression | MapExpression | StructE
 
 
 def qualified(tree: Tree) -> str:
-    """ "a.b.c" of a chain of names; empty otherwise."""
+    """Return the dotted name of a chain of field selections, such as "a.b.c", or "" for any other tree."""
     if isinstance(tree, Name):
         return tree.name
     if isinstance(tree, Select) and not tree.optional:
-        above = qualified(tree.operand)
-        return f"{above}.{tree.field}" if above else ""
+        prefix = qualified(tree.operand)
+        return f"{prefix}.{tree.field}" if prefix else ""
     return ""
 
 
@@ -170,13 +170,13 @@ def _string(source: str, start: int, opening: str) -> tuple[str | bytes, int]:
     prefix = opening.rstrip("'\"").lower()
     quote = opening[len(prefix) :]
     raw, is_bytes = "r" in prefix, "b" in prefix
-    out: list[str] = []
+    characters: list[str] = []
     octets = bytearray()
     position = start + len(opening)
 
     def add(text: str, *, octet: int | None = None) -> None:
         if not is_bytes:
-            out.append(text)
+            characters.append(text)
         elif octet is not None:
             octets.append(octet)
         else:
@@ -204,23 +204,23 @@ def _string(source: str, start: int, opening: str) -> tuple[str | bytes, int]:
             raise CompileError(source, position, "Syntax error: the escape sequence is not a valid character")
         add(chr(code), octet=code if match.group(1) or match.group(4) else None)
         position = match.end()
-    return (bytes(octets) if is_bytes else "".join(out)), position + len(quote)
+    return (bytes(octets) if is_bytes else "".join(characters)), position + len(quote)
 
 
 class _Parser:
     def __init__(self, source: str) -> None:
         self.source = source
         self.tokens = _tokens(source)
-        self.at = 0
+        self.cursor = 0
         self.depth = 0
 
     @property
     def token(self) -> _Token:
-        return self.tokens[self.at]
+        return self.tokens[self.cursor]
 
     def next(self) -> _Token:
-        token = self.tokens[self.at]
-        self.at += 1
+        token = self.tokens[self.cursor]
+        self.cursor += 1
         return token
 
     def is_op(self, *ops: str) -> bool:
@@ -228,18 +228,18 @@ class _Parser:
 
     def take(self, op: str) -> bool:
         if self.is_op(op):
-            self.at += 1
+            self.cursor += 1
             return True
         return False
 
-    def expect(self, op: str, what: str = "") -> None:
+    def expect(self, op: str, expected: str = "") -> None:
         token = self.token
         if (token.kind != "end") if not op else not self.is_op(op):
-            found = f"'{token.text}'" if token.kind != "end" else "<EOF>"
+            actual = f"'{token.text}'" if token.kind != "end" else "<EOF>"
             raise CompileError(
-                self.source, token.position, f"Syntax error: mismatched input {found} expecting {what or repr(op)}"
+                self.source, token.position, f"Syntax error: mismatched input {actual} expecting {expected or repr(op)}"
             )
-        self.at += 1
+        self.cursor += 1
 
     def expression(self) -> Tree:
         self.depth += 1
@@ -340,7 +340,7 @@ class _Parser:
             case "string":
                 return Literal(token.position, token.value, "string" if isinstance(token.value, str) else "bytes")
             case "name":
-                return self.named(token)
+                return self.identifier(token)
         if token.kind == "op":
             match token.text:
                 case "(":
@@ -353,9 +353,9 @@ class _Parser:
                     return self.map(token)
                 case ".":
                     return self.primary()
-        found = f"'{token.text}'" if token.kind != "end" else "<EOF>"
+        actual = f"'{token.text}'" if token.kind != "end" else "<EOF>"
         raise CompileError(
-            self.source, token.position, f"Syntax error: mismatched input {found} expecting an expression"
+            self.source, token.position, f"Syntax error: mismatched input {actual} expecting an expression"
         )
 
     def integer(self, token: _Token, negative: _Token | None) -> Tree:
@@ -372,7 +372,7 @@ class _Parser:
             raise CompileError(self.source, position, f"Syntax error: invalid {'u' * unsigned}int literal")
         return Literal(position, value, "uint" if unsigned else "int")
 
-    def named(self, token: _Token) -> Tree:
+    def identifier(self, token: _Token) -> Tree:
         match token.text:
             case "true" | "false":
                 return Literal(token.position, token.text == "true", "bool")

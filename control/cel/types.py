@@ -1,8 +1,7 @@
-"""CEL's types, as far as they are known before a rule runs.
+"""CEL's static types.
 
-`DYN` fits everything. A type of objects knows its fields; a value of a declared type may be represented differently in
-JSON and in CEL (a time is a string in JSON, a double may look like an integer): `adapter` returns the function that
-converts a value to CEL's representation when it is read.
+`DYN` is compatible with every type. Some values are represented differently in JSON and in CEL: a timestamp is a string
+in JSON, and a double may look like an integer. `adapter` returns the function that converts such a value when it is read.
 """
 
 from __future__ import annotations
@@ -21,11 +20,11 @@ class Type:
     """A CEL type.
 
     Attributes:
-    kind: "int", "string", …, "list", "map", "object", "optional", "dyn", "type", or a type parameter ("T", "K", "V").
-    args: of a list or an optional the item's type; of a map the key's and the value's.
-    name: what messages call a type of objects.
-    fields: of a type of objects.
-    list_type, list_keys: x-kubernetes-list-type and its keys: sets are equal in any order, maps by their keys.
+        kind: "int", "string", …, "list", "map", "object", "optional", "dyn", "type", or a parameter ("T", "K", "V").
+        args: the item type of a list or optional, or the key and value types of a map.
+        name: an object type's name, for messages.
+        fields: an object type's fields.
+        list_type, list_keys: x-kubernetes-list-type and its keys. Lists of type set or map compare equal in any order.
     """
 
     kind: str
@@ -37,8 +36,8 @@ class Type:
 
     def __str__(self) -> str:
         if self.kind in ("list", "map", "optional"):
-            shown = {"optional": "optional_type"}.get(self.kind, self.kind)
-            return f"{shown}({', '.join(map(str, self.args))})"
+            name = {"optional": "optional_type"}.get(self.kind, self.kind)
+            return f"{name}({', '.join(map(str, self.args))})"
         if self.kind == "object":
             return self.name or "object"
         return {
@@ -73,42 +72,42 @@ def optional_of(item: Type) -> Type:
     return Type("optional", (item,))
 
 
-def is_assignable(wanted: Type, given: Type, bound: dict[str, Type]) -> bool:
-    """Whether a value of type `given` may be used where `wanted` is expected; binds type parameters."""
-    if wanted.kind in PARAMETERS:
-        known = bound.get(wanted.kind)
-        if known is None or known.kind == "dyn":
-            bound[wanted.kind] = given
+def is_assignable(expected: Type, actual: Type, bindings: dict[str, Type]) -> bool:
+    """Whether type `actual` can be used where `expected` is required. Records type parameters in `bindings`."""
+    if expected.kind in PARAMETERS:
+        bound_type = bindings.get(expected.kind)
+        if bound_type is None or bound_type.kind == "dyn":
+            bindings[expected.kind] = actual
             return True
-        return is_assignable(known, given, bound)
-    if wanted.kind == "dyn" or given.kind == "dyn":
+        return is_assignable(bound_type, actual, bindings)
+    if expected.kind == "dyn" or actual.kind == "dyn":
         return True
-    if wanted.kind != given.kind:
-        # What may be null is declared by the type it has otherwise.
-        return given.kind == "null" and wanted.kind in ("object", "timestamp", "duration", "optional")
-    if wanted.kind == "object":
-        return wanted is given or not wanted.name or wanted.name == given.name
-    return all(is_assignable(one, other, bound) for one, other in zip(wanted.args, given.args, strict=True))
+    if expected.kind != actual.kind:
+        # Only these types are nullable.
+        return actual.kind == "null" and expected.kind in ("object", "timestamp", "duration", "optional")
+    if expected.kind == "object":
+        return expected is actual or not expected.name or expected.name == actual.name
+    return all(is_assignable(left, right, bindings) for left, right in zip(expected.args, actual.args, strict=True))
 
 
-def bind(result: Type, bound: Mapping[str, Type]) -> Type:
-    """A result's type with its parameters filled in."""
+def bind(result: Type, bindings: Mapping[str, Type]) -> Type:
+    """Substitute the bound types for the type parameters in a result type."""
     if result.kind in PARAMETERS:
-        return bound.get(result.kind, DYN)
+        return bindings.get(result.kind, DYN)
     if not result.args:
         return result
-    return Type(result.kind, tuple(bind(one, bound) for one in result.args))
+    return Type(result.kind, tuple(bind(arg, bindings) for arg in result.args))
 
 
-def joined(one: Type, other: Type) -> Type:
-    """The type of a value that has either of two types."""
-    if one.kind == "dyn" or other.kind == "dyn" or not is_assignable(one, other, {}):
-        return other if one.kind == "null" else one if other.kind == "null" else DYN
-    return one
+def joined(left: Type, right: Type) -> Type:
+    """Return the common type of two types, or DYN if there is none."""
+    if left.kind == "dyn" or right.kind == "dyn" or not is_assignable(left, right, {}):
+        return right if left.kind == "null" else left if right.kind == "null" else DYN
+    return left
 
 
 def type_of(value: Any) -> Type:
-    """The type of a run-time value."""
+    """Return the type of a run-time value."""
     match value:
         case None:
             return NULL
@@ -154,21 +153,21 @@ _KINDS: Final[dict[type, str]] = {
 
 
 def kind_of(value: Any) -> str:
-    """The kind of a run-time value, by its Python type."""
+    """Return the kind of a run-time value, by its Python type."""
     kind = _KINDS.get(type(value))
     return kind if kind is not None else getattr(value, "CEL", "dyn")
 
 
-def is_of(wanted: Type, value: Any) -> bool:
+def is_of(expected: Type, value: Any) -> bool:
     """Whether a run-time value has a type, as far as overload resolution needs to know."""
-    if wanted.kind == "dyn" or wanted.kind in PARAMETERS:
+    if expected.kind == "dyn" or expected.kind in PARAMETERS:
         return True
     kind = kind_of(value)
-    return kind == wanted.kind or (wanted.kind == "object" and kind == "map")
+    return kind == expected.kind or (expected.kind == "object" and kind == "map")
 
 
 def adapter(declared: Type) -> Callable[[Any], Any] | None:
-    """The function that converts a JSON value of a declared type to CEL's representation; None: no conversion is needed."""
+    """Return a function that converts a JSON value to its CEL representation, or None if no conversion is needed."""
     match declared.kind:
         case "double":
             return lambda value: float(value) if type(value) is int else value
@@ -179,17 +178,17 @@ def adapter(declared: Type) -> Callable[[Any], Any] | None:
         case "bytes":
             return _bytes
         case "list":
-            inner = adapter(declared.item)
-            if inner is None:
+            item_adapter = adapter(declared.item)
+            if item_adapter is None:
                 return None
-            of = inner
-            return lambda value: [of(one) for one in value] if isinstance(value, list) else value
+            convert_item = item_adapter
+            return lambda value: [convert_item(item) for item in value] if isinstance(value, list) else value
         case "map":
-            inner = adapter(declared.item)
-            if inner is None:
+            item_adapter = adapter(declared.item)
+            if item_adapter is None:
                 return None
-            of_value = inner
-            return lambda value: {k: of_value(v) for k, v in value.items()} if isinstance(value, dict) else value
+            convert_value = item_adapter
+            return lambda value: {k: convert_value(v) for k, v in value.items()} if isinstance(value, dict) else value
     return None
 
 

@@ -1,7 +1,7 @@
 """The CEL value types that JSON lacks, and the equality of values.
 
-Booleans are not numbers in CEL (in Python they are), numbers of different types compare by value, and values of types
-that have nothing to do with each other are unequal, never an error.
+Unlike in Python, booleans are not numbers. Numbers of different types compare by value. Values of unrelated types are
+unequal, and comparing them is not an error.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class EvaluationError(Exception):
 
 
 class CostError(EvaluationError):
-    """A rule that took more steps than it may."""
+    """An evaluation exceeded its budget of steps."""
 
     def __init__(self) -> None:
         super().__init__("operation cancelled: actual cost limit exceeded")
@@ -66,7 +66,7 @@ class Url:
 
 @dataclass(frozen=True, slots=True)
 class Ip:
-    """An address."""
+    """An IP address."""
 
     address: Any
     CEL = "ip"
@@ -74,7 +74,7 @@ class Ip:
 
 @dataclass(frozen=True, slots=True)
 class Cidr:
-    """A prefix, with the address it was written with."""
+    """A CIDR network, and its address before masking."""
 
     network: Any
     address: Any
@@ -86,7 +86,7 @@ class Semver:
     """A semantic version, compared by semver.org's rules: build metadata does not count."""
 
     numbers: tuple[int, int, int]
-    order: tuple[Any, ...] = field(compare=False)  # of pre-releases; a release comes after all of them
+    order: tuple[Any, ...] = field(compare=False)  # pre-release sort key; a release sorts last
     CEL = "semver"
 
     def __lt__(self, other: Semver) -> bool:
@@ -99,7 +99,7 @@ _SEMVER: Final = re.compile(
 
 
 def parse_semver(text: str, *, normalize: bool = False) -> Semver:
-    """A version; `normalize`: a leading "v", leading zeros and missing parts are accepted. Raises EvaluationError."""
+    """Parse a version. `normalize` accepts a leading "v", leading zeros and missing parts. Raises EvaluationError."""
     if normalize:
         core, mark, rest = re.fullmatch(r"v?([^-+]*)([-+]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr]
         parts = [part.lstrip("0") or "0" if part else "" for part in core.split(".")]
@@ -107,42 +107,44 @@ def parse_semver(text: str, *, normalize: bool = False) -> Semver:
     match = _SEMVER.fullmatch(text)
     if match is None or (match[4] is not None and "" in match[4].split(".")):
         raise EvaluationError(f'"{text[:60]}" is not a semantic version')
-    before = [(0, int(part), "") if part.isdecimal() else (1, 0, part) for part in (match[4] or "").split(".") if part]
-    return Semver((int(match[1]), int(match[2]), int(match[3])), (not before, before))
+    pre_release = [
+        (0, int(part), "") if part.isdecimal() else (1, 0, part) for part in (match[4] or "").split(".") if part
+    ]
+    return Semver((int(match[1]), int(match[2]), int(match[3])), (not pre_release, pre_release))
 
 
 _NUMBERS: Final = (int, float)
 
 
-def equal(one: Any, other: Any) -> bool:
+def equal(left: Any, right: Any) -> bool:
     """CEL's equality."""
-    kind = type(one)
-    if kind is type(other):
+    kind = type(left)
+    if kind is type(right):
         if kind is list:
-            return len(one) == len(other) and all(map(equal, one, other))
+            return len(left) == len(right) and all(map(equal, left, right))
         if kind is dict:
-            return len(one) == len(other) and all(
-                key in other and equal(value, other[key]) for key, value in one.items()
+            return len(left) == len(right) and all(
+                key in right and equal(value, right[key]) for key, value in left.items()
             )
         if kind is Optional:
-            return one.present == other.present and equal(one.value, other.value)
-        return bool(one == other)
-    if kind is bool or type(other) is bool:
+            return left.present == right.present and equal(left.value, right.value)
+        return bool(left == right)
+    if kind is bool or type(right) is bool:
         return False
-    if isinstance(one, _NUMBERS) and isinstance(other, _NUMBERS):
-        return one == other
+    if isinstance(left, _NUMBERS) and isinstance(right, _NUMBERS):
+        return left == right
     return False
 
 
 def checked_int(value: int) -> int:
-    """An integer that fits. Raises EvaluationError."""
+    """Return the value, or raise EvaluationError if it overflows an int64."""
     if not INT_MIN <= value <= INT_MAX:
         raise EvaluationError("integer overflow")
     return value
 
 
 def checked_uint(value: int) -> UInt:
-    """An unsigned integer that fits. Raises EvaluationError."""
+    """Return the value as a UInt, or raise EvaluationError if it overflows a uint64."""
     if not 0 <= value <= UINT_MAX:
         raise EvaluationError("unsigned integer overflow")
     return UInt(value)
@@ -152,7 +154,7 @@ _TIME: Final = re.compile(r"^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2})(\.\d{1,9})?(Z
 
 
 def parse_timestamp(text: str) -> dt.datetime:
-    """An RFC 3339 time; fractions beyond microseconds are cut. Raises EvaluationError."""
+    """Parse an RFC 3339 time or a date, truncating to microseconds. Raises EvaluationError."""
     match = _TIME.match(text)
     try:
         if match is None:
@@ -166,7 +168,7 @@ def parse_timestamp(text: str) -> dt.datetime:
 
 
 def parse_duration(text: str) -> dt.timedelta:
-    """A duration as Go writes it ("1h30m"). Raises EvaluationError."""
+    """Parse a Go duration, such as "1h30m". Raises EvaluationError."""
     try:
         return dt.timedelta(seconds=durations.parse_duration(text, signed=True))
     except ValueError:
@@ -174,9 +176,9 @@ def parse_duration(text: str) -> dt.timedelta:
 
 
 _IN_WORDS: Final = re.compile(r"\s*(?:\d+\s*[A-Za-zµ]+\s*)+")
-_COUNTED: Final = re.compile(r"(\d+)\s*([A-Za-zµ]+)")
-# Seconds of units in words: how they are abbreviated, and how all longer forms begin.
-_WORDS: Final = (
+_NUMBER_AND_UNIT: Final = re.compile(r"(\d+)\s*([A-Za-zµ]+)")
+# Each unit's length in seconds, its abbreviations, and the prefix of its longer spellings.
+_UNITS: Final = (
     (1e-9, ("ns",), "nano"),
     (1e-6, ("us", "µs"), "micro"),
     (1e-3, ("ms",), "milli"),
@@ -189,47 +191,45 @@ _WORDS: Final = (
 
 
 def parse_duration_format(text: str) -> dt.timedelta:
-    """A duration as schemas' format of that name has it: as Go writes it, or in words ("30d", "2 weeks"). Raises
-    EvaluationError.
-    """
+    """Parse OpenAPI's "duration" format: a Go duration, or words such as "30d" and "2 weeks". Raises EvaluationError."""
     try:
         return parse_duration(text)
     except EvaluationError:
         if len(text) > 100 or not _IN_WORDS.fullmatch(text):
             raise
-    found = [
+    terms = [
         float(number) * seconds
-        for number, unit in _COUNTED.findall(text)
-        for seconds, short, long in _WORDS
-        if unit.lower() in short or unit.lower().startswith(long)
+        for number, unit in _NUMBER_AND_UNIT.findall(text)
+        for seconds, abbreviations, prefix in _UNITS
+        if unit.lower() in abbreviations or unit.lower().startswith(prefix)
     ]
     try:
-        if found:
-            return dt.timedelta(seconds=sum(found))
+        if terms:
+            return dt.timedelta(seconds=sum(terms))
     except OverflowError:
         pass
     raise EvaluationError(f"unable to parse {text[:60]} as duration")
 
 
 def duration_text(value: dt.timedelta) -> str:
-    """A duration as `string()` writes it: in seconds."""
+    """Format a duration in seconds, as CEL's `string()` does."""
     seconds = value.total_seconds()
     return f"{int(seconds)}s" if seconds == int(seconds) else f"{seconds:.9f}".rstrip("0") + "s"
 
 
 def timestamp_text(value: dt.datetime) -> str:
-    """A time as `string()` writes it."""
+    """Format a timestamp as CEL's `string()` does."""
     text = value.astimezone(dt.UTC).strftime("%Y-%m-%dT%H:%M:%S")
     return text + (f".{value.microsecond:06d}".rstrip("0") if value.microsecond else "") + "Z"
 
 
 def to_json(value: Any) -> Any:
-    """A result as JSON has it. Raises EvaluationError: it has no JSON representation."""
+    """Convert a CEL value to JSON. Raises EvaluationError if it has no JSON representation."""
     match value:
         case dict():
-            return {str(key): to_json(one) for key, one in value.items()}
+            return {str(key): to_json(item) for key, item in value.items()}
         case list():
-            return [to_json(one) for one in value]
+            return [to_json(item) for item in value]
         case dt.datetime():
             return timestamp_text(value)
         case dt.timedelta():

@@ -1,7 +1,7 @@
-"""The functions of CEL's standard library and of Kubernetes' extensions (k8s.io/apiserver/pkg/cel/library), by name and overload.
+"""The functions of CEL's standard library and of Kubernetes' extensions (k8s.io/apiserver/pkg/cel/library).
 
-Each module registers its own when it is imported. Sizes count: a function that goes through a string or a list charges the
-frame's budget for its length.
+Each module registers its overloads when it is imported. A function that scans a string or a list charges the frame's
+budget for its length.
 """
 
 from control.cel.library import conversions, kubernetes, lists, operators, strings, times

@@ -38,12 +38,12 @@ from control.cel.values import (
     timestamp_text,
 )
 
-for _of in (STRING, BYTES, list_of(T), map_of(K, V)):
-    add("size", (_of,), INT, len)
-    method("size", (_of,), INT, len)
+for _type in (STRING, BYTES, list_of(T), map_of(K, V)):
+    add("size", (_type,), INT, len)
+    method("size", (_type,), INT, len)
 
 
-def _same(value: Any) -> Any:
+def _identity(value: Any) -> Any:
     return value
 
 
@@ -107,19 +107,19 @@ def _time_of(seconds: int) -> dt.datetime:
         raise EvaluationError("timestamp overflow") from None
 
 
-add("int", (INT,), INT, _same)
+add("int", (INT,), INT, _identity)
 add("int", (UINT,), INT, lambda a: checked_int(int(a)))
 add("int", (DOUBLE,), INT, _int_of_double)
 add("int", (STRING,), INT, _int_of_text)
 add("int", (TIMESTAMP,), INT, lambda a: int(a.timestamp()))
-add("uint", (UINT,), UINT, _same)
+add("uint", (UINT,), UINT, _identity)
 add("uint", (INT,), UINT, checked_uint)
 add("uint", (DOUBLE,), UINT, lambda a: checked_uint(_int_of_double(a)))
 add("uint", (STRING,), UINT, _uint_of_text)
-for _of in NUMBERS:
-    add("double", (_of,), DOUBLE, float)
+for _type in NUMBERS:
+    add("double", (_type,), DOUBLE, float)
 add("double", (STRING,), DOUBLE, _double_of_text)
-add("string", (STRING,), STRING, _same)
+add("string", (STRING,), STRING, _identity)
 add("string", (BOOL,), STRING, lambda a: "true" if a else "false")
 add("string", (INT,), STRING, str)
 add("string", (UINT,), STRING, lambda a: str(int(a)))
@@ -127,14 +127,14 @@ add("string", (DOUBLE,), STRING, text_of_double)
 add("string", (BYTES,), STRING, text_of_bytes)
 add("string", (TIMESTAMP,), STRING, timestamp_text)
 add("string", (DURATION,), STRING, duration_text)
-add("bytes", (BYTES,), BYTES, _same)
+add("bytes", (BYTES,), BYTES, _identity)
 add("bytes", (STRING,), BYTES, lambda a: a.encode())
-add("bool", (BOOL,), BOOL, _same)
+add("bool", (BOOL,), BOOL, _identity)
 add("bool", (STRING,), BOOL, _bool_of_text)
-add("dyn", (T,), DYN, _same)
+add("dyn", (T,), DYN, _identity)
 add("type", (T,), TYPE, type_of)
 add("timestamp", (STRING,), TIMESTAMP, parse_timestamp)
-add("timestamp", (TIMESTAMP,), TIMESTAMP, _same)
+add("timestamp", (TIMESTAMP,), TIMESTAMP, _identity)
 add("timestamp", (INT,), TIMESTAMP, _time_of)
 add("duration", (STRING,), DURATION, parse_duration)
-add("duration", (DURATION,), DURATION, _same)
+add("duration", (DURATION,), DURATION, _identity)

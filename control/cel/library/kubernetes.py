@@ -100,8 +100,8 @@ add("semver", (STRING,), SEMVER, parse_semver)
 add("semver", (STRING, BOOL), SEMVER, lambda text, normalize: parse_semver(text, normalize=normalize))
 add("isSemver", (STRING,), BOOL, is_convertible(parse_semver))
 add("isSemver", (STRING, BOOL), BOOL, is_convertible(lambda text, normalize: parse_semver(text, normalize=normalize)))
-for _place, _number in enumerate(("major", "minor", "patch")):
-    method(_number, (SEMVER,), INT, lambda version, place=_place: version.numbers[place])
+for _index, _name in enumerate(("major", "minor", "patch")):
+    method(_name, (SEMVER,), INT, lambda version, index=_index: version.numbers[index])
 method("isLessThan", (SEMVER, SEMVER), BOOL, lambda a, b: a < b)
 method("isGreaterThan", (SEMVER, SEMVER), BOOL, lambda a, b: b < a)
 method("compareTo", (SEMVER, SEMVER), INT, lambda a, b: int(b < a) - int(a < b))
@@ -184,18 +184,18 @@ method("prefixLength", (CIDR,), INT, lambda cidr: cidr.network.prefixlen)
 
 
 def _named_format(name: str) -> Optional:
-    found = formats.NAMED.get(name)
-    return NONE if found is None else Optional(True, found)
+    named_format = formats.NAMED.get(name)
+    return NONE if named_format is None else Optional(True, named_format)
 
 
-def _format_problems(known: formats.Format, text: str) -> Optional:
-    why = known.problem(text)
-    return NONE if why is None else Optional(True, [why])
+def _format_problems(named_format: formats.Format, text: str) -> Optional:
+    problem = named_format.problem(text)
+    return NONE if problem is None else Optional(True, [problem])
 
 
 add("format.named", (STRING,), optional_of(FORMAT), _named_format)
-for _known in formats.NAMED.values():
-    add(f"format.{_known.name}", (), FORMAT, lambda known=_known: known)
+for _format in formats.NAMED.values():
+    add(f"format.{_format.name}", (), FORMAT, lambda named_format=_format: named_format)
 method("validate", (FORMAT, STRING), optional_of(list_of(STRING)), _format_problems)
 
 

@@ -32,7 +32,7 @@ def _extreme(values: list[Any], choose: Callable[[list[Any]], Any]) -> Any:
 
 
 def _is_sorted(values: list[Any]) -> bool:
-    return all(one <= other for one, other in pairwise(values))
+    return all(left <= right for left, right in pairwise(values))
 
 
 def _index_in(frame: list[Any], values: list[Any], item: Any) -> int:
@@ -50,22 +50,22 @@ def _slice(values: list[Any], start: int, end: int) -> list[Any]:
 
 
 def _distinct(frame: list[Any], values: list[Any]) -> list[Any]:
-    out: list[Any] = []
+    result: list[Any] = []
     for value in values:
-        if not contains(frame, out, value):
-            out.append(value)
-    return out
+        if not contains(frame, result, value):
+            result.append(value)
+    return result
 
 
 def _flatten(values: list[Any]) -> list[Any]:
-    out: list[Any] = []
+    result: list[Any] = []
     for value in values:
-        out += value if isinstance(value, list) else [value]
-    return out
+        result += value if isinstance(value, list) else [value]
+    return result
 
 
-def _charge_product(frame: list[Any], one: list[Any], other: list[Any] | None = None) -> None:
-    spend(frame, len(one) * len(one if other is None else other))
+def _charge_product(frame: list[Any], left: list[Any], right: list[Any] | None = None) -> None:
+    spend(frame, len(left) * len(left if right is None else right))
 
 
 def _charge_count(frame: list[Any], count: int) -> None:
@@ -77,13 +77,13 @@ def _charge_flatten(frame: list[Any], values: list[Any]) -> None:
 
 
 _ORDERED = (INT, UINT, DOUBLE, BOOL, STRING, BYTES, DURATION, TIMESTAMP)
-for _of in _ORDERED:
-    add("isSorted", (list_of(_of),), BOOL, _is_sorted, method=True, sized=charge_nested)
-    add("min", (list_of(_of),), _of, lambda values: _extreme(values, min), method=True, sized=charge_nested)
-    add("max", (list_of(_of),), _of, lambda values: _extreme(values, max), method=True, sized=charge_nested)
-    add("sort", (list_of(_of),), list_of(_of), sorted, method=True, sized=charge_nested)
-for _of in (INT, UINT, DOUBLE, DURATION):
-    method("sum", (list_of(_of),), _of, _sum)
+for _type in _ORDERED:
+    add("isSorted", (list_of(_type),), BOOL, _is_sorted, method=True, sized=charge_nested)
+    add("min", (list_of(_type),), _type, lambda values: _extreme(values, min), method=True, sized=charge_nested)
+    add("max", (list_of(_type),), _type, lambda values: _extreme(values, max), method=True, sized=charge_nested)
+    add("sort", (list_of(_type),), list_of(_type), sorted, method=True, sized=charge_nested)
+for _type in (INT, UINT, DOUBLE, DURATION):
+    method("sum", (list_of(_type),), _type, _sum)
 add("indexOf", (list_of(T), T), INT, _index_in, method=True, metered=True)
 add("lastIndexOf", (list_of(T), T), INT, _last_index_in, method=True, metered=True)
 method("slice", (list_of(T), INT, INT), list_of(T), _slice)
@@ -96,16 +96,16 @@ method("last", (list_of(T),), optional_of(T), lambda values: Optional(True, valu
 add("lists.range", (INT,), list_of(INT), lambda count: list(range(count)), sized=_charge_count)
 
 
-def _subset(frame: list[Any], one: list[Any], other: list[Any]) -> bool:
-    return all(contains(frame, one, item) for item in other)
+def _contains_all(frame: list[Any], left: list[Any], right: list[Any]) -> bool:
+    return all(contains(frame, left, item) for item in right)
 
 
-add("sets.contains", (list_of(T), list_of(T)), BOOL, _subset, sized=_charge_product, metered=True)
+add("sets.contains", (list_of(T), list_of(T)), BOOL, _contains_all, sized=_charge_product, metered=True)
 add(
     "sets.equivalent",
     (list_of(T), list_of(T)),
     BOOL,
-    lambda frame, a, b: _subset(frame, a, b) and _subset(frame, b, a),
+    lambda frame, a, b: _contains_all(frame, a, b) and _contains_all(frame, b, a),
     sized=_charge_product,
     metered=True,
 )
@@ -135,5 +135,5 @@ def _value(optional: Optional) -> Any:
 
 method("hasValue", (optional_of(T),), BOOL, lambda optional: optional.present)
 method("value", (optional_of(T),), T, _value)
-method("orValue", (optional_of(T), T), T, lambda optional, other: optional.value if optional.present else other)
-method("or", (optional_of(T), optional_of(T)), optional_of(T), lambda one, other: one if one.present else other)
+method("orValue", (optional_of(T), T), T, lambda optional, default: optional.value if optional.present else default)
+method("or", (optional_of(T), optional_of(T)), optional_of(T), lambda left, right: left if left.present else right)

@@ -1,4 +1,4 @@
-"""Operators: arithmetic, comparison, membership; functions by the names that the compiler gives them, as cel-go's."""
+"""Arithmetic, comparison and membership operators, registered under cel-go's function names, such as `_+_`."""
 
 from __future__ import annotations
 
@@ -11,36 +11,36 @@ from control.cel.types import BOOL, BYTES, DOUBLE, DURATION, INT, STRING, TIMEST
 from control.cel.values import EvaluationError, UInt, checked_int, checked_uint
 
 
-def _divide(one: int, other: int) -> int:
-    if other == 0:
+def _divide(left: int, right: int) -> int:
+    if right == 0:
         raise EvaluationError("division by zero")
-    quotient = abs(one) // abs(other)
-    return checked_int(quotient if (one < 0) == (other < 0) else -quotient)
+    quotient = abs(left) // abs(right)
+    return checked_int(quotient if (left < 0) == (right < 0) else -quotient)
 
 
-def _modulo(one: int, other: int) -> int:
-    if other == 0:
+def _modulo(left: int, right: int) -> int:
+    if right == 0:
         raise EvaluationError("modulus by zero")
-    rest = abs(one) % abs(other)
-    return -rest if one < 0 else rest
+    remainder = abs(left) % abs(right)
+    return -remainder if left < 0 else remainder
 
 
-def _divide_double(one: float, other: float) -> float:
-    if other == 0:
-        return math.nan if one == 0 or math.isnan(one) else math.copysign(math.inf, one) * math.copysign(1, other)
-    return one / other
+def _divide_double(left: float, right: float) -> float:
+    if right == 0:
+        return math.nan if left == 0 or math.isnan(left) else math.copysign(math.inf, left) * math.copysign(1, right)
+    return left / right
 
 
-def _sum_times(one: Any, other: Any) -> Any:
+def _add_times(left: Any, right: Any) -> Any:
     try:
-        return one + other
+        return left + right
     except OverflowError:
         raise EvaluationError("timestamp overflow") from None
 
 
-def _differ_times(one: Any, other: Any) -> Any:
+def _subtract_times(left: Any, right: Any) -> Any:
     try:
-        return one - other
+        return left - right
     except OverflowError:
         raise EvaluationError("timestamp overflow") from None
 
@@ -59,12 +59,12 @@ add("_%_", (UINT, UINT), UINT, lambda a, b: UInt(_modulo(a, b)), sized=None)
 add("_+_", (STRING, STRING), STRING, lambda a, b: a + b)
 add("_+_", (BYTES, BYTES), BYTES, lambda a, b: a + b)
 add("_+_", (list_of(T), list_of(T)), list_of(T), lambda a, b: a + b)
-add("_+_", (TIMESTAMP, DURATION), TIMESTAMP, _sum_times)
-add("_+_", (DURATION, TIMESTAMP), TIMESTAMP, lambda a, b: _sum_times(b, a))
-add("_+_", (DURATION, DURATION), DURATION, _sum_times)
-add("_-_", (TIMESTAMP, TIMESTAMP), DURATION, _differ_times)
-add("_-_", (TIMESTAMP, DURATION), TIMESTAMP, _differ_times)
-add("_-_", (DURATION, DURATION), DURATION, _differ_times)
+add("_+_", (TIMESTAMP, DURATION), TIMESTAMP, _add_times)
+add("_+_", (DURATION, TIMESTAMP), TIMESTAMP, lambda a, b: _add_times(b, a))
+add("_+_", (DURATION, DURATION), DURATION, _add_times)
+add("_-_", (TIMESTAMP, TIMESTAMP), DURATION, _subtract_times)
+add("_-_", (TIMESTAMP, DURATION), TIMESTAMP, _subtract_times)
+add("_-_", (DURATION, DURATION), DURATION, _subtract_times)
 add("-_", (INT,), INT, lambda a: checked_int(-a))
 add("-_", (DOUBLE,), DOUBLE, lambda a: -a)
 add("!_", (BOOL,), BOOL, lambda a: not a)
@@ -74,10 +74,10 @@ for _name, _compare in (
     ("_>_", lambda a, b: a > b),
     ("_>=_", lambda a, b: a >= b),
 ):
-    for _one in NUMBERS:
-        for _other in NUMBERS:
-            add(_name, (_one, _other), BOOL, _compare, sized=None)
-    for _one in (STRING, BYTES, BOOL, TIMESTAMP, DURATION):
-        add(_name, (_one, _one), BOOL, _compare)
-add("@in", (T, list_of(T)), BOOL, lambda frame, item, of: contains(frame, of, item), metered=True)
-add("@in", (K, map_of(K, V)), BOOL, lambda frame, item, of: contains(frame, of, item), metered=True)
+    for _left in NUMBERS:
+        for _right in NUMBERS:
+            add(_name, (_left, _right), BOOL, _compare, sized=None)
+    for _left in (STRING, BYTES, BOOL, TIMESTAMP, DURATION):
+        add(_name, (_left, _left), BOOL, _compare)
+add("@in", (T, list_of(T)), BOOL, lambda frame, item, container: contains(frame, container, item), metered=True)
+add("@in", (K, map_of(K, V)), BOOL, lambda frame, item, container: contains(frame, container, item), metered=True)

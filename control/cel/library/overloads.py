@@ -1,4 +1,4 @@
-"""Where the functions of CEL are registered: every name has overloads, told apart by their parameters' types."""
+"""The registry of CEL functions. Each name has overloads that differ in their parameter types."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def method(name: str, params: Sequence[Type], result: Type, function: Callable[.
 
 
 def is_convertible(convert: Callable[..., Any]) -> Callable[..., bool]:
-    """Whether a conversion succeeds."""
+    """Return a predicate that tests whether `convert` accepts its arguments."""
 
     def check(*args: Any) -> bool:
         try:

@@ -5,16 +5,16 @@ from __future__ import annotations
 from itertools import islice
 from typing import Any, Final
 
-from control.cel.budget import CHARACTERS_A_STEP, PATTERNS, charge, charge_nested, spend
+from control.cel.budget import CHARACTERS_PER_STEP, PATTERNS, charge, charge_nested, spend
 from control.cel.library.conversions import text_of_bytes, text_of_double
 from control.cel.library.overloads import add, method
 from control.cel.patterns import pattern_size, regex
 from control.cel.types import BOOL, DYN, INT, STRING, kind_of, list_of
 from control.cel.values import EvaluationError, duration_text, timestamp_text
 
-INSTRUCTIONS_A_STEP: Final = 2  # of a pattern that is compiled
-MATCHED_A_STEP: Final = 500  # characters of a text times instructions of its pattern
-STEPS_A_MATCH: Final = 10  # for each result of findAll
+INSTRUCTIONS_PER_STEP: Final = 2  # for compiling a pattern
+MATCH_WORK_PER_STEP: Final = 500  # work is the text's length times the pattern's instructions
+STEPS_PER_MATCH: Final = 10  # for each result of findAll
 
 # --- strings ---
 
@@ -25,8 +25,8 @@ def _charge_match(frame: list[Any], text: str, pattern: str, *_: Any) -> None:
     size = pattern_size(pattern)
     if pattern not in frame[PATTERNS]:
         frame[PATTERNS].add(pattern)
-        spend(frame, size // INSTRUCTIONS_A_STEP)
-    spend(frame, len(text) * size // MATCHED_A_STEP)
+        spend(frame, size // INSTRUCTIONS_PER_STEP)
+    spend(frame, len(text) * size // MATCH_WORK_PER_STEP)
 
 
 def _matches(text: str, pattern: str) -> bool:
@@ -68,33 +68,33 @@ def _upper(text: str) -> str:
     return "".join(c.upper() if c.isascii() else c for c in text)
 
 
-def _split(text: str, by: str, limit: int = -1) -> list[str]:
+def _split(text: str, separator: str, limit: int = -1) -> list[str]:
     if limit == 0:
         return []
-    if not by:
+    if not separator:
         return list(text) if limit < 0 else [*text[: limit - 1], text[limit - 1 :]]
-    return text.split(by, limit - 1 if limit > 0 else -1)
+    return text.split(separator, limit - 1 if limit > 0 else -1)
 
 
 def _charge_replace(frame: list[Any], text: str, old: str, new: str, *_: Any) -> None:
     charge(frame, text)
-    spend(frame, text.count(old) * len(new) // CHARACTERS_A_STEP)
+    spend(frame, text.count(old) * len(new) // CHARACTERS_PER_STEP)
 
 
-def _charge_join(frame: list[Any], parts: list[Any], by: str = "") -> None:
+def _charge_join(frame: list[Any], parts: list[Any], separator: str = "") -> None:
     charge_nested(frame, parts)
-    spend(frame, len(parts) * len(by) // CHARACTERS_A_STEP)
+    spend(frame, len(parts) * len(separator) // CHARACTERS_PER_STEP)
 
 
 def _charge_format(frame: list[Any], text: str, args: list[Any]) -> None:
     charge_nested(frame, text, args)
-    spend(frame, text.count("%") + text.count("%.") * _PRECISION_LIMIT // CHARACTERS_A_STEP)
+    spend(frame, text.count("%") + text.count("%.") * _PRECISION_LIMIT // CHARACTERS_PER_STEP)
 
 
-def _join(parts: list[Any], by: str = "") -> str:
+def _join(parts: list[Any], separator: str = "") -> str:
     if not all(isinstance(part, str) for part in parts):
         raise EvaluationError("no such overload: join")
-    return by.join(parts)
+    return separator.join(parts)
 
 
 _QUOTED = {
@@ -151,49 +151,49 @@ _PRECISION_LIMIT = 1000  # digits
 
 
 def _format(text: str, args: list[Any]) -> str:
-    out, at, used = [], 0, 0
-    while at < len(text):
-        if text[at] != "%":
-            end = text.find("%", at)
+    out, position, arg_index = [], 0, 0
+    while position < len(text):
+        if text[position] != "%":
+            end = text.find("%", position)
             end = len(text) if end < 0 else end
-            out.append(text[at:end])
-            at = end
+            out.append(text[position:end])
+            position = end
             continue
-        at += 1
-        if text[at : at + 1] == "%":
+        position += 1
+        if text[position : position + 1] == "%":
             out.append("%")
-            at += 1
+            position += 1
             continue
         precision: int | None = None
-        if text[at : at + 1] == ".":
-            end = at + 1
+        if text[position : position + 1] == ".":
+            end = position + 1
             while text[end : end + 1].isdigit():
                 end += 1
-            precision = int(text[at + 1 : end] or "0") if end - at < 6 else _PRECISION_LIMIT + 1
-            at = end
+            precision = int(text[position + 1 : end] or "0") if end - position < 6 else _PRECISION_LIMIT + 1
+            position = end
             if precision > _PRECISION_LIMIT:
                 raise EvaluationError("error while parsing precision: it is too large")
-        verb = text[at : at + 1]
-        at += 1
-        if used >= len(args):
-            raise EvaluationError(f"index {used} out of range")
-        value = args[used]
-        used += 1
-        number = isinstance(value, int | float) and not isinstance(value, bool)
+        verb = text[position : position + 1]
+        position += 1
+        if arg_index >= len(args):
+            raise EvaluationError(f"index {arg_index} out of range")
+        value = args[arg_index]
+        arg_index += 1
+        is_number = isinstance(value, int | float) and not isinstance(value, bool)
         match verb:
             case "s":
                 out.append(_formatted(value))
-            case "d" if number:
+            case "d" if is_number:
                 out.append(_formatted(value))
-            case "f" if number:
+            case "f" if is_number:
                 out.append(f"{float(value):.{6 if precision is None else precision}f}")
-            case "e" if number:
+            case "e" if is_number:
                 out.append(f"{float(value):.{6 if precision is None else precision}e}")
             case "b" if isinstance(value, int):
                 out.append(f"{int(value):b}")
-            case "o" if isinstance(value, int) and number:
+            case "o" if isinstance(value, int) and is_number:
                 out.append(f"{value:o}")
-            case "x" | "X" if isinstance(value, int) and number:
+            case "x" | "X" if isinstance(value, int) and is_number:
                 out.append(f"{value:{verb}}")
             case "x" | "X" if isinstance(value, str | bytes):
                 digits = (value.encode() if isinstance(value, str) else value).hex()
@@ -231,14 +231,14 @@ add("strings.quote", (STRING,), STRING, _quote)
 
 
 def _find(text: str, pattern: str) -> str:
-    found = regex(pattern).search(text)
-    return found.group() if found is not None else ""
+    match = regex(pattern).search(text)
+    return match.group() if match is not None else ""
 
 
 def _find_all(frame: list[Any], text: str, pattern: str, limit: int = -1) -> list[str]:
     matches = []
     for match in islice(regex(pattern).finditer(text), limit if limit >= 0 else None):
-        spend(frame, STEPS_A_MATCH)
+        spend(frame, STEPS_PER_MATCH)
         matches.append(match.group())
     return matches
 
