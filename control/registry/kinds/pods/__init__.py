@@ -1,1 +1,1 @@
-"""The pod: its defaults, its rules, its life at the API and how it is printed. Pod templates share most of it."""
+"""Defaulting, validation, lifecycle rules and table columns of Pods. Most of this also applies to pod templates."""

@@ -1,7 +1,4 @@
-"""Rules for the containers of a pod. Source: Kubernetes' core validation, whose field paths these are.
-
-Every function reports to `errors` under the path it is given.
-"""
+"""Validates a pod's containers. The rules and field paths are those of Kubernetes' core validation."""
 
 from __future__ import annotations
 
@@ -14,8 +11,8 @@ from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods.environment import validate_env, validate_env_from
 from control.registry.kinds.pods.handlers import PROBES, validate_lifecycle, validate_probe
 from control.registry.kinds.pods.resources import validate_resources
-from control.registry.kinds.pods.security import validate_of_container
-from control.registry.kinds.pods.volumes import PULL_POLICIES, validate_inner_path
+from control.registry.kinds.pods.security import validate_container_security
+from control.registry.kinds.pods.volumes import PULL_POLICIES, validate_relative_path
 
 MESSAGE_POLICIES: Final = ("FallbackToLogsOnError", "File")
 RESTART_POLICIES: Final = ("Always", "OnFailure", "Never")
@@ -27,20 +24,19 @@ Container = Mapping[str, Any]
 
 
 @dataclass(slots=True)
-class Pod:
-    """What the rules of one container need to know of its pod."""
+class PodContext:
+    """The pod-level settings that container validation depends on."""
 
     volumes: Mapping[str, Any]
     grace: int = 30
-    system: str | None = None  # spec.os.name
+    os_name: str | None = None  # spec.os.name
     restart_policy: str = "Always"
     host_users: bool = True
     claims: frozenset[str] = frozenset()
     names: set[str] = field(default_factory=set)  # of containers seen so far
 
     @classmethod
-    def of(cls, spec: Mapping[str, Any]) -> Pod:
-        """What a pod's spec says."""
+    def of(cls, spec: Mapping[str, Any]) -> PodContext:
         return cls(
             {volume.get("name", ""): volume for volume in spec.get("volumes", ())},
             spec.get("terminationGracePeriodSeconds", 30),
@@ -52,15 +48,15 @@ class Pod:
 
 
 def validate_containers(spec: Mapping[str, Any], path: str, errors: ErrorList, *, is_pod: bool) -> None:
-    """Check all containers of a pod spec; `is_pod`: it is not a template."""
-    pod, containers = Pod.of(spec), spec.get("containers", ())
+    """Validate the regular and init containers of a pod spec. `is_pod` is false for a template."""
+    pod, containers = PodContext.of(spec), spec.get("containers", ())
     if not containers:
         errors.required(f"{path}.containers")
     for index, container in enumerate(containers):
-        where = at(f"{path}.containers", index)
-        validate_container(container, where, pod, errors)
-        _validate_running(container, where, pod, errors)
-        _validate_restart_policy(container, where, errors)
+        item_path = at(f"{path}.containers", index)
+        validate_container(container, item_path, pod, errors)
+        _validate_hooks_and_probes(container, item_path, pod, errors)
+        _validate_restart_policy(container, item_path, errors)
     _validate_host_ports(containers, f"{path}.containers", errors)
     if spec.get("hostNetwork"):
         _validate_host_network(containers, f"{path}.containers", errors, is_pod=is_pod)
@@ -74,17 +70,17 @@ def validate_containers(spec: Mapping[str, Any], path: str, errors: ErrorList, *
 
 
 def validate_image(container: Container, path: str, errors: ErrorList) -> None:
-    """Check the rule that applies only to pods, not to templates."""
+    """Reject whitespace around an image name. This applies only to pods, not to templates."""
     image = container.get("image", "")
     if image != image.strip():
         errors.invalid(f"{path}.image", image, "must not have leading or trailing whitespace")
 
 
-def _validate_init_container(container: Container, path: str, pod: Pod, errors: ErrorList) -> None:
+def _validate_init_container(container: Container, path: str, pod: PodContext, errors: ErrorList) -> None:
     validate_container(container, path, pod, errors)
     _validate_restart_policy(container, path, errors)
     if container.get("restartPolicy") == "Always":
-        _validate_running(container, path, pod, errors)
+        _validate_hooks_and_probes(container, path, pod, errors)
         return
     for name in ("lifecycle", *PROBES):
         if name in container:
@@ -98,10 +94,9 @@ def _validate_init_container(container: Container, path: str, pod: Pod, errors: 
             )
 
 
-def _validate_running(container: Container, path: str, pod: Pod, errors: ErrorList) -> None:
-    """Check the hooks and probes of a container that goes on running."""
+def _validate_hooks_and_probes(container: Container, path: str, pod: PodContext, errors: ErrorList) -> None:
     if "lifecycle" in container:
-        validate_lifecycle(container["lifecycle"], f"{path}.lifecycle", pod.grace, pod.system, errors)
+        validate_lifecycle(container["lifecycle"], f"{path}.lifecycle", pod.grace, pod.os_name, errors)
     for kind in PROBES:
         if kind in container:
             validate_probe(container[kind], f"{path}.{kind}", kind, pod.grace, errors)
@@ -116,18 +111,18 @@ def _validate_restart_policy(container: Container, path: str, errors: ErrorList)
     if len(rules) > RULES_MAX:
         errors.too_many(f"{path}.restartPolicyRules", len(rules), RULES_MAX)
     for index, rule in enumerate(rules):
-        where, codes = at(f"{path}.restartPolicyRules", index), rule.get("exitCodes")
-        errors.one_of(f"{where}.action", rule.get("action", ""), ("Restart", "RestartAllContainers"))
+        item_path, codes = at(f"{path}.restartPolicyRules", index), rule.get("exitCodes")
+        errors.one_of(f"{item_path}.action", rule.get("action", ""), ("Restart", "RestartAllContainers"))
         if codes is None:
-            errors.required(f"{where}.exitCodes", "must be specified")
+            errors.required(f"{item_path}.exitCodes", "must be specified")
             continue
-        errors.one_of(f"{where}.exitCodes.operator", codes.get("operator", ""), ("In", "NotIn"))
+        errors.one_of(f"{item_path}.exitCodes.operator", codes.get("operator", ""), ("In", "NotIn"))
         if len(codes.get("values", ())) > CODES_MAX:
-            errors.too_many(f"{where}.exitCodes.values", len(codes["values"]), CODES_MAX)
+            errors.too_many(f"{item_path}.exitCodes.values", len(codes["values"]), CODES_MAX)
 
 
-def validate_container(container: Container, path: str, pod: Pod, errors: ErrorList) -> None:
-    """Check what every sort of container has; `pod` remembers its name."""
+def validate_container(container: Container, path: str, pod: PodContext, errors: ErrorList) -> None:
+    """Validate the fields that regular, init and ephemeral containers share, and add the name to `pod.names`."""
     name = container.get("name", "")
     if not name:
         errors.required(f"{path}.name")
@@ -148,7 +143,7 @@ def validate_container(container: Container, path: str, pod: Pod, errors: ErrorL
     validate_resources(container.get("resources", {}), f"{path}.resources", errors, claims=pod.claims)
     _validate_resize_policy(container.get("resizePolicy", ()), f"{path}.resizePolicy", pod, errors)
     if "securityContext" in container:
-        validate_of_container(
+        validate_container_security(
             container["securityContext"], f"{path}.securityContext", errors, host_users=pod.host_users
         )
 
@@ -159,20 +154,20 @@ def validate_container(container: Container, path: str, pod: Pod, errors: ErrorL
 def _validate_ports(ports: Any, path: str, errors: ErrorList) -> None:
     names: set[str] = set()
     for index, port in enumerate(ports):
-        where, name, number = at(path, index), port.get("name"), port.get("containerPort", 0)
+        item_path, name, number = at(path, index), port.get("name"), port.get("containerPort", 0)
         if name:
-            if why := formats.port_name(name):
-                errors.invalid(f"{where}.name", name, why)
+            if problem := formats.port_name(name):
+                errors.invalid(f"{item_path}.name", name, problem)
             elif name in names:
-                errors.duplicate(f"{where}.name", name)
+                errors.duplicate(f"{item_path}.name", name)
             names.add(name)
         if not number:
-            errors.required(f"{where}.containerPort")
+            errors.required(f"{item_path}.containerPort")
         else:
-            errors.format(f"{where}.containerPort", number, formats.port_number(number))
+            errors.format(f"{item_path}.containerPort", number, formats.port_number(number))
         if port.get("hostPort"):
-            errors.format(f"{where}.hostPort", port["hostPort"], formats.port_number(port["hostPort"]))
-        errors.one_of(f"{where}.protocol", port.get("protocol"), PROTOCOLS)
+            errors.format(f"{item_path}.hostPort", port["hostPort"], formats.port_number(port["hostPort"]))
+        errors.one_of(f"{item_path}.protocol", port.get("protocol"), PROTOCOLS)
 
 
 def _host_ports(containers: Any, path: str) -> Iterator[tuple[str, Mapping[str, Any]]]:
@@ -182,53 +177,53 @@ def _host_ports(containers: Any, path: str) -> Iterator[tuple[str, Mapping[str, 
 
 
 def _validate_host_ports(containers: Any, path: str, errors: ErrorList) -> None:
-    """Containers that run side by side can't have one port of their host."""
-    taken: set[str] = set()
-    for where, port in _host_ports(containers, path):
+    """Reject duplicate host ports among containers that run at the same time."""
+    seen: set[str] = set()
+    for item_path, port in _host_ports(containers, path):
         if port.get("hostPort"):
-            place = f"{port.get('protocol')}/{port.get('hostIP', '')}/{port['hostPort']}"
-            if place in taken:
-                errors.duplicate(where, place)
-            taken.add(place)
+            host_port = f"{port.get('protocol')}/{port.get('hostIP', '')}/{port['hostPort']}"
+            if host_port in seen:
+                errors.duplicate(item_path, host_port)
+            seen.add(host_port)
 
 
 def _validate_host_network(containers: Any, path: str, errors: ErrorList, *, is_pod: bool) -> None:
-    for where, port in _host_ports(containers, path):
+    for item_path, port in _host_ports(containers, path):
         host_port = port.get("hostPort", 0)
         if (is_pod or host_port) and host_port != port.get("containerPort", 0):
-            errors.invalid(where, host_port, "must match `containerPort` when `hostNetwork` is true")
+            errors.invalid(item_path, host_port, "must match `containerPort` when `hostNetwork` is true")
 
 
 # --- volumes ----------------------------------------------------------------------------------------------------------
 
 
-def _validate_mounts(container: Container, path: str, pod: Pod, errors: ErrorList) -> None:
-    devices = {one.get("name"): one.get("devicePath") for one in container.get("volumeDevices", ())}
-    privileged, places = bool(container.get("securityContext", {}).get("privileged")), set()
-    every = f"{path}.volumeMounts"  # some of Kubernetes' paths have no index
+def _validate_mounts(container: Container, path: str, pod: PodContext, errors: ErrorList) -> None:
+    devices = {device.get("name"): device.get("devicePath") for device in container.get("volumeDevices", ())}
+    privileged, mount_paths = bool(container.get("securityContext", {}).get("privileged")), set()
+    mounts_path = f"{path}.volumeMounts"  # some of Kubernetes' paths have no index
     for index, mount in enumerate(container.get("volumeMounts", ())):
-        where, name, place = at(every, index), mount.get("name", ""), mount.get("mountPath", "")
+        item_path, name, mount_path = at(mounts_path, index), mount.get("name", ""), mount.get("mountPath", "")
         if not name:
-            errors.required(f"{where}.name")
+            errors.required(f"{item_path}.name")
         if name not in pod.volumes:
-            errors.not_found(f"{where}.name", name)
-        if not place:
-            errors.required(f"{where}.mountPath")
-        if place in places:
-            errors.invalid(f"{where}.mountPath", place, "must be unique")
-        places.add(place)
+            errors.not_found(f"{item_path}.name", name)
+        if not mount_path:
+            errors.required(f"{item_path}.mountPath")
+        if mount_path in mount_paths:
+            errors.invalid(f"{item_path}.mountPath", mount_path, "must be unique")
+        mount_paths.add(mount_path)
         if name in devices:
-            errors.invalid(f"{where}.name", name, "must not already exist in volumeDevices")
-        if place in devices.values():
-            errors.invalid(f"{where}.mountPath", place, "must not already exist as a path in volumeDevices")
+            errors.invalid(f"{item_path}.name", name, "must not already exist in volumeDevices")
+        if mount_path in devices.values():
+            errors.invalid(f"{item_path}.mountPath", mount_path, "must not already exist as a path in volumeDevices")
         if mount.get("subPath") and mount.get("subPathExpr"):
             errors.invalid(
-                f"{where}.subPathExpr", mount["subPathExpr"], "subPathExpr and subPath are mutually exclusive"
+                f"{item_path}.subPathExpr", mount["subPathExpr"], "subPathExpr and subPath are mutually exclusive"
             )
         for key in ("subPath", "subPathExpr"):
             if mount.get(key):
-                validate_inner_path(mount[key], f"{every}.{key}", errors)
-        _validate_propagation(mount, every, errors, privileged=privileged)
+                validate_relative_path(mount[key], f"{mounts_path}.{key}", errors)
+        _validate_propagation(mount, mounts_path, errors, privileged=privileged)
 
 
 def _validate_propagation(mount: Mapping[str, Any], path: str, errors: ErrorList, *, privileged: bool) -> None:
@@ -249,41 +244,41 @@ def _validate_propagation(mount: Mapping[str, Any], path: str, errors: ErrorList
             )
 
 
-def _validate_devices(container: Container, path: str, pod: Pod, errors: ErrorList) -> None:
-    """Check what a container has as block devices: claims' volumes, each at one place, none of them mounted too."""
+def _validate_devices(container: Container, path: str, pod: PodContext, errors: ErrorList) -> None:
+    """Validate volumeDevices. Each must use a claim, and its name and path must be unique among devices and mounts."""
     mounts = {mount.get("name"): mount.get("mountPath") for mount in container.get("volumeMounts", ())}
     names: set[str] = set()
-    places: set[str] = set()
+    device_paths: set[str] = set()
     for index, device in enumerate(container.get("volumeDevices", ())):
-        where = at(f"{path}.volumeDevices", index)
-        name, place = device.get("name", ""), device.get("devicePath", "")
+        item_path = at(f"{path}.volumeDevices", index)
+        name, device_path = device.get("name", ""), device.get("devicePath", "")
         if not name:
-            errors.required(f"{where}.name")
+            errors.required(f"{item_path}.name")
         if name in names:
-            errors.invalid(f"{where}.name", name, "must be unique")
+            errors.invalid(f"{item_path}.name", name, "must be unique")
         if name not in pod.volumes:
-            errors.not_found(f"{where}.name", name)
+            errors.not_found(f"{item_path}.name", name)
         elif not {"persistentVolumeClaim", "ephemeral"} & pod.volumes[name].keys():
             errors.invalid(
-                f"{where}.name",
+                f"{item_path}.name",
                 name,
                 "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode",
             )
-        if not place:
-            errors.required(f"{where}.devicePath")
-        if place in places:
-            errors.invalid(f"{where}.devicePath", place, "must be unique")
-        if ".." in place.split("/"):
-            errors.invalid(f"{where}.devicePath", place, "can not contain backsteps ('..')")
+        if not device_path:
+            errors.required(f"{item_path}.devicePath")
+        if device_path in device_paths:
+            errors.invalid(f"{item_path}.devicePath", device_path, "must be unique")
+        if ".." in device_path.split("/"):
+            errors.invalid(f"{item_path}.devicePath", device_path, "can not contain backsteps ('..')")
         if name in mounts:
-            errors.invalid(f"{where}.name", name, "must not already exist in volumeMounts")
-        if place in mounts.values():
-            errors.invalid(f"{where}.devicePath", place, "must not already exist as a path in volumeMounts")
+            errors.invalid(f"{item_path}.name", name, "must not already exist in volumeMounts")
+        if device_path in mounts.values():
+            errors.invalid(f"{item_path}.devicePath", device_path, "must not already exist as a path in volumeMounts")
         names.add(name or "-")
-        places.add(place)
+        device_paths.add(device_path)
 
 
-def _validate_resize_policy(policies: Any, path: str, pod: Pod, errors: ErrorList) -> None:
+def _validate_resize_policy(policies: Any, path: str, pod: PodContext, errors: ErrorList) -> None:
     seen: set[str] = set()
     for index, policy in enumerate(policies):
         name, restart = policy.get("resourceName", ""), policy.get("restartPolicy", "")

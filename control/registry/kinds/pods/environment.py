@@ -42,32 +42,32 @@ _CPU_DIVISORS: Final = ("0", "1m", "1")
 
 
 def validate_env(variables: Any, path: str, errors: ErrorList) -> None:
-    """Check the variables that a container is given one by one."""
+    """Validate a container's `env`."""
     for index, variable in enumerate(variables):
-        where, name = at(path, index), variable.get("name", "")
+        item_path, name = at(path, index), variable.get("name", "")
         if not name:
-            errors.required(f"{where}.name")
+            errors.required(f"{item_path}.name")
         else:
-            errors.format(f"{where}.name", name, formats.env_name(name))
+            errors.format(f"{item_path}.name", name, formats.env_name(name))
         if "valueFrom" in variable:
-            _validate_value_from(variable, f"{where}.valueFrom", errors)
+            _validate_value_from(variable, f"{item_path}.valueFrom", errors)
 
 
 def _validate_value_from(variable: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     source = variable["valueFrom"]
     for kind, reference in source.items():
-        inner = f"{path}.{kind}"
+        source_path = f"{path}.{kind}"
         match kind:
             case "fieldRef":
-                validate_field_ref(reference, inner, ENV_FIELDS, errors)
+                validate_field_ref(reference, source_path, ENV_FIELDS, errors)
             case "resourceFieldRef":
-                validate_resource_ref(reference, inner, errors)
+                validate_resource_ref(reference, source_path, errors)
             case "configMapKeyRef" | "secretKeyRef":
                 name = reference.get("name", "")
-                errors.format(f"{inner}.name", name, formats.dns_subdomain(name))
-                _require_key(reference, inner, errors)
+                errors.format(f"{source_path}.name", name, formats.dns_subdomain(name))
+                _require_key(reference, source_path, errors)
             case "fileKeyRef":
-                _validate_file_ref(reference, inner, errors)
+                _validate_file_ref(reference, source_path, errors)
     if not source:
         errors.invalid(path, "", f"must specify one of: {', '.join(f'`{kind}`' for kind in SOURCES)}")
     elif variable.get("value"):
@@ -85,7 +85,7 @@ def _require_key(reference: Mapping[str, Any], path: str, errors: ErrorList) -> 
 
 
 def _validate_file_ref(reference: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", _inside)):
+    for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", _backstep_problem)):
         value = reference.get(name, "")
         if not value:
             errors.required(f"{path}.{name}")
@@ -93,23 +93,23 @@ def _validate_file_ref(reference: Mapping[str, Any], path: str, errors: ErrorLis
             errors.format(f"{path}.{name}", value, check(value))
 
 
-def _inside(value: str) -> str | None:
+def _backstep_problem(value: str) -> str | None:
     return "must not contain '..'" if ".." in value.split("/") else None
 
 
 def validate_env_from(sources: Any, path: str, errors: ErrorList) -> None:
-    """Check the ConfigMaps and Secrets that a container's variables are taken from as a whole."""
+    """Validate a container's `envFrom`."""
     for index, source in enumerate(sources):
-        where = at(path, index)
+        item_path = at(path, index)
         if source.get("prefix"):
-            errors.format(f"{where}.prefix", source["prefix"], formats.env_name(source["prefix"]))
+            errors.format(f"{item_path}.prefix", source["prefix"], formats.env_name(source["prefix"]))
         present = [kind for kind in ("configMapRef", "secretRef") if kind in source]
         for kind in present:
             name = source[kind].get("name", "")
             if not name:
-                errors.required(f"{where}.{kind}.name")
+                errors.required(f"{item_path}.{kind}.name")
             else:
-                errors.format(f"{where}.{kind}.name", name, formats.dns_subdomain(name))
+                errors.format(f"{item_path}.{kind}.name", name, formats.dns_subdomain(name))
         if not present:
             errors.invalid(path, "", "must specify one of: `configMapRef` or `secretRef`")
         elif len(present) > 1:
@@ -118,43 +118,45 @@ def validate_env_from(sources: Any, path: str, errors: ErrorList) -> None:
 
 def validate_field_ref(reference: Mapping[str, Any], path: str, supported: tuple[str, ...], errors: ErrorList) -> None:
     """Check a reference to one of the pod's own fields, `metadata.labels['key']` included."""
-    named = reference.get("fieldPath", "")
-    if not named:
+    field_path = reference.get("fieldPath", "")
+    if not field_path:
         errors.required(f"{path}.fieldPath")
         return
-    holder, subscript, key = named.partition("['")
+    map_path, subscript, key = field_path.partition("['")
     if subscript and key.endswith("']"):
         key = key[:-2]
-        if holder == "metadata.annotations":
+        if map_path == "metadata.annotations":
             errors.format(path, key, formats.qualified_name(key.lower()))
-        elif holder == "metadata.labels":
+        elif map_path == "metadata.labels":
             errors.format(path, key, formats.qualified_name(key))
         else:
-            why = f"error converting fieldPath: field label does not support subscript: {named}"
-            errors.invalid(f"{path}.fieldPath", named, why)
-    elif named not in _FIELDS:
-        errors.invalid(f"{path}.fieldPath", named, f"error converting fieldPath: field label not supported: {named}")
-    elif named != "spec.host":  # the old name of spec.nodeName
-        errors.one_of(f"{path}.fieldPath", named, supported)
+            why = f"error converting fieldPath: field label does not support subscript: {field_path}"
+            errors.invalid(f"{path}.fieldPath", field_path, why)
+    elif field_path not in _FIELDS:
+        errors.invalid(
+            f"{path}.fieldPath", field_path, f"error converting fieldPath: field label not supported: {field_path}"
+        )
+    elif field_path != "spec.host":  # the old name of spec.nodeName
+        errors.one_of(f"{path}.fieldPath", field_path, supported)
 
 
 def validate_resource_ref(
     reference: Mapping[str, Any], path: str, errors: ErrorList, *, in_volume: bool = False
 ) -> None:
-    """Check a reference to a container's requests or limits; in a volume it says which container's."""
-    named, divisor = reference.get("resource", ""), reference.get("divisor", "0")
-    huge = named.startswith(("limits.hugepages-", "requests.hugepages-"))
+    """Validate a reference to a container's requests or limits. In a volume, containerName is required."""
+    resource, divisor = reference.get("resource", ""), reference.get("divisor", "0")
+    is_hugepages = resource.startswith(("limits.hugepages-", "requests.hugepages-"))
     if in_volume and not reference.get("containerName"):
         errors.required(f"{path}.containerName")
-    elif not named:
+    elif not resource:
         errors.required(f"{path}.resource")
-    elif not huge:
-        errors.one_of(f"{path}.resource", named, _RESOURCES)
-    if named in _RESOURCES or huge:
-        divisors = _CPU_DIVISORS if named.endswith(".cpu") else _DIVISORS
+    elif not is_hugepages:
+        errors.one_of(f"{path}.resource", resource, _RESOURCES)
+    if resource in _RESOURCES or is_hugepages:
+        divisors = _CPU_DIVISORS if resource.endswith(".cpu") else _DIVISORS
         if divisor not in divisors:
             errors.invalid(
                 f"{path}.divisor",
-                named,
+                resource,
                 f"only divisor's values {', '.join(divisors[1:])} are supported with this resource",
             )

@@ -21,13 +21,13 @@ FORBIDDEN = (
     "resizePolicy",
     "restartPolicy",
 )
-WHERE = "spec.ephemeralContainers"
+PATH = "spec.ephemeralContainers"
 
 Document = dict[str, Any]
 
 
-def _taken(document: Document, old: Document, _now: str) -> Document:
-    """The stored pod with the list that was sent."""
+def _prepare(document: Document, old: Document, _now: str) -> Document:
+    """Return the stored pod with the request's ephemeral containers."""
     requested = document.get("spec", {}).get("ephemeralContainers", [])
     if requested != old["spec"].get("ephemeralContainers", []):
         old["spec"]["ephemeralContainers"] = requested
@@ -37,42 +37,45 @@ def _taken(document: Document, old: Document, _now: str) -> Document:
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     spec = new["spec"]
-    requested, given = spec.get("ephemeralContainers", []), old["spec"].get("ephemeralContainers", [])
-    kept = {container.get("name"): container for container in requested}
-    for container in given:
+    requested, existing = spec.get("ephemeralContainers", []), old["spec"].get("ephemeralContainers", [])
+    requested_by_name = {container.get("name"): container for container in requested}
+    for container in existing:
         name = container["name"]
-        if name not in kept:
-            errors.forbidden(WHERE, f'existing ephemeral containers "{name}" may not be removed')
-        elif kept[name] != container:
-            errors.forbidden(WHERE, f'existing ephemeral containers "{name}" may not be changed')
+        if name not in requested_by_name:
+            errors.forbidden(PATH, f'existing ephemeral containers "{name}" may not be removed')
+        elif requested_by_name[name] != container:
+            errors.forbidden(PATH, f'existing ephemeral containers "{name}" may not be changed')
     validate_ephemeral_containers(spec, errors)
 
 
 def validate_ephemeral_containers(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check those of a pod's spec."""
-    pod = containers.Pod.of(spec)
-    pod.names.update(one.get("name", "") for kind in ("containers", "initContainers") for one in spec.get(kind, ()))
-    others = frozenset(one.get("name", "") for one in spec.get("containers", ()))
+    pod = containers.PodContext.of(spec)
+    pod.names.update(
+        container.get("name", "") for kind in ("containers", "initContainers") for container in spec.get(kind, ())
+    )
+    target_names = frozenset(container.get("name", "") for container in spec.get("containers", ()))
     for index, container in enumerate(spec.get("ephemeralContainers", ())):
-        where = at(WHERE, index)
-        containers.validate_container(container, where, pod, errors)
-        containers.validate_image(container, where, errors)
-        _validate_one(container, where, others, errors)
+        path = at(PATH, index)
+        containers.validate_container(container, path, pod, errors)
+        containers.validate_image(container, path, errors)
+        _validate_restrictions(container, path, target_names, errors)
 
 
-def _validate_one(container: Mapping[str, Any], where: str, others: frozenset[str], errors: ErrorList) -> None:
+def _validate_restrictions(
+    container: Mapping[str, Any], path: str, target_names: frozenset[str], errors: ErrorList
+) -> None:
     for name in FORBIDDEN:
         if container.get(name):
-            errors.forbidden(f"{where}.{name}", "cannot be set for an Ephemeral Container")
-    for number, mount in enumerate(container.get("volumeMounts", ())):
+            errors.forbidden(f"{path}.{name}", "cannot be set for an Ephemeral Container")
+    for index, mount in enumerate(container.get("volumeMounts", ())):
         for name in ("subPath", "subPathExpr"):
             if mount.get(name):
                 errors.forbidden(
-                    f"{at(f'{where}.volumeMounts', number)}.{name}", "cannot be set for an Ephemeral Container"
+                    f"{at(f'{path}.volumeMounts', index)}.{name}", "cannot be set for an Ephemeral Container"
                 )
     target = container.get("targetContainerName")
-    if target and target not in others:
-        errors.not_found(f"{where}.targetContainerName", target)
+    if target and target not in target_names:
+        errors.not_found(f"{path}.targetContainerName", target)
 
 
-UPDATE = SubresourceUpdate(_taken, _validate)
+UPDATE = SubresourceUpdate(_prepare, _validate)

@@ -20,7 +20,7 @@ PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 def validate_placement(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check everything in a pod spec that chooses nodes."""
+    """Validate a pod spec's scheduling constraints."""
     validate_labels(spec.get("nodeSelector", {}), f"{path}.nodeSelector", errors)
     affinity = spec.get("affinity", {})
     _validate_node_affinity(affinity.get("nodeAffinity", {}), f"{path}.affinity.nodeAffinity", errors)
@@ -34,9 +34,9 @@ def _validate_node_affinity(affinity: Mapping[str, Any], path: str, errors: Erro
     if REQUIRED in affinity:
         validate_node_selector(affinity[REQUIRED], f"{path}.{REQUIRED}", errors)
     for index, preferred in enumerate(affinity.get(PREFERRED, ())):
-        where = at(f"{path}.{PREFERRED}", index)
-        _validate_weight(preferred, where, errors)
-        _validate_node_term(preferred.get("preference", {}), f"{where}.preference", errors)
+        item_path = at(f"{path}.{PREFERRED}", index)
+        _validate_weight(preferred, item_path, errors)
+        _validate_node_term(preferred.get("preference", {}), f"{item_path}.preference", errors)
 
 
 def validate_node_selector(selector: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -49,35 +49,36 @@ def validate_node_selector(selector: Mapping[str, Any], path: str, errors: Error
 
 
 def _validate_node_term(term: Mapping[str, Any], path: str, errors: ErrorList, *, strict: bool = False) -> None:
-    """`strict`: whether values must be valid label values."""
+    """Validate a NodeSelectorTerm. With `strict`, its values must be valid label values."""
     for index, requirement in enumerate(term.get("matchExpressions", ())):
-        where, key, values = at(f"{path}.matchExpressions", index), requirement.get("key", ""), _values(requirement)
+        item_path, key, values = at(f"{path}.matchExpressions", index), requirement.get("key", ""), _values(requirement)
         match requirement.get("operator", ""):
             case "In" | "NotIn" if not values:
-                errors.required(f"{where}.values", "must be specified when `operator` is 'In' or 'NotIn'")
+                errors.required(f"{item_path}.values", "must be specified when `operator` is 'In' or 'NotIn'")
             case "Exists" | "DoesNotExist" if values:
                 errors.forbidden(
-                    f"{where}.values", "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
+                    f"{item_path}.values", "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
                 )
             case "Gt" | "Lt" if len(values) != 1:
-                errors.required(f"{where}.values", "must be specified single value when `operator` is 'Lt' or 'Gt'")
+                errors.required(f"{item_path}.values", "must be specified single value when `operator` is 'Lt' or 'Gt'")
             case "In" | "NotIn" | "Exists" | "DoesNotExist" | "Gt" | "Lt":
                 pass
             case other:
-                errors.invalid(f"{where}.operator", other, "not a valid selector operator")
-        errors.format(f"{where}.key", key, formats.qualified_name(key))
-        for number, value in enumerate(values if strict else ()):
-            errors.format(at(f"{where}.values", number), value, formats.label_value(value))
+                errors.invalid(f"{item_path}.operator", other, "not a valid selector operator")
+        errors.format(f"{item_path}.key", key, formats.qualified_name(key))
+        for value_index, value in enumerate(values if strict else ()):
+            errors.format(at(f"{item_path}.values", value_index), value, formats.label_value(value))
     for index, requirement in enumerate(term.get("matchFields", ())):
-        where, key, values = at(f"{path}.matchFields", index), requirement.get("key", ""), _values(requirement)
+        item_path, key, values = at(f"{path}.matchFields", index), requirement.get("key", ""), _values(requirement)
         if requirement.get("operator") not in ("In", "NotIn"):
-            errors.invalid(f"{where}.operator", requirement.get("operator", ""), "not a valid selector operator")
+            errors.invalid(f"{item_path}.operator", requirement.get("operator", ""), "not a valid selector operator")
         elif len(values) != 1:
             errors.required(
-                f"{where}.values", "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
+                f"{item_path}.values",
+                "must be only one value when `operator` is 'In' or 'NotIn' for node field selector",
             )
         if key != "metadata.name":
-            errors.invalid(f"{where}.key", key, "not a valid field selector key")
+            errors.invalid(f"{item_path}.key", key, "not a valid field selector key")
 
 
 def _values(requirement: Mapping[str, Any]) -> list[str]:
@@ -94,9 +95,9 @@ def _validate_pod_affinity(affinity: Mapping[str, Any], path: str, errors: Error
     for index, term in enumerate(affinity.get(REQUIRED, ())):
         _validate_pod_term(term, at(f"{path}.{REQUIRED}", index), errors)
     for index, preferred in enumerate(affinity.get(PREFERRED, ())):
-        where = at(f"{path}.{PREFERRED}", index)
-        _validate_weight(preferred, where, errors)
-        _validate_pod_term(preferred.get("podAffinityTerm", {}), f"{where}.podAffinityTerm", errors)
+        item_path = at(f"{path}.{PREFERRED}", index)
+        _validate_weight(preferred, item_path, errors)
+        _validate_pod_term(preferred.get("podAffinityTerm", {}), f"{item_path}.podAffinityTerm", errors)
 
 
 def _validate_pod_term(term: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -112,82 +113,83 @@ def _validate_pod_term(term: Mapping[str, Any], path: str, errors: ErrorList) ->
     errors.format(f"{path}.topologyKey", key, formats.qualified_name(key))
 
 
-def _validate_label_keys(holder: Mapping[str, Any], path: str, names: tuple[str, ...], errors: ErrorList) -> None:
-    """Check the keys whose values come from the pod's own labels. They are in the selector once the pod is made, and
-    only once.
+def _validate_label_keys(term: Mapping[str, Any], path: str, names: tuple[str, ...], errors: ErrorList) -> None:
+    """Validate matchLabelKeys and mismatchLabelKeys.
+
+    Creating the pod merges these keys into the label selector, so a match key may appear there once, but not twice.
     """
-    selector, matched = holder.get("labelSelector"), holder.get("matchLabelKeys", ())
+    selector, match_keys = term.get("labelSelector"), term.get("matchLabelKeys", ())
     for name in names:
-        if holder.get(name) and selector is None:
+        if term.get(name) and selector is None:
             errors.forbidden(f"{path}.{name}", "must not be specified when labelSelector is not set")
             continue
-        for index, key in enumerate(holder.get(name, ())):
+        for index, key in enumerate(term.get(name, ())):
             errors.format(at(f"{path}.{name}", index), key, formats.qualified_name(key))
-    selected = set((selector or {}).get("matchLabels", ()))
+    selector_keys = set((selector or {}).get("matchLabels", ()))
     for expression in (selector or {}).get("matchExpressions", ()):
         key = expression.get("key", "")
-        if key in matched and key in selected:
-            errors.invalid(at(path, matched.index(key)), key, "exists in both matchLabelKeys and labelSelector")
-        selected.add(key)
-    for index, key in enumerate(matched):
-        if key in holder.get("mismatchLabelKeys", ()):
-            where = at(f"{path}.matchLabelKeys", index)
-            errors.invalid(where, key, "exists in both matchLabelKeys and mismatchLabelKeys")
+        if key in match_keys and key in selector_keys:
+            errors.invalid(at(path, match_keys.index(key)), key, "exists in both matchLabelKeys and labelSelector")
+        selector_keys.add(key)
+    for index, key in enumerate(match_keys):
+        if key in term.get("mismatchLabelKeys", ()):
+            item_path = at(f"{path}.matchLabelKeys", index)
+            errors.invalid(item_path, key, "exists in both matchLabelKeys and mismatchLabelKeys")
 
 
 def validate_tolerations(tolerations: Any, path: str, errors: ErrorList) -> None:
     for index, toleration in enumerate(tolerations):
-        where = at(path, index)
+        item_path = at(path, index)
         key, value = toleration.get("key", ""), toleration.get("value", "")
         operator, effect = toleration.get("operator", ""), toleration.get("effect", "")
         if key:
-            errors.format(f"{where}.key", key, formats.qualified_name(key))
+            errors.format(f"{item_path}.key", key, formats.qualified_name(key))
         elif operator != "Exists":
             errors.invalid(
-                f"{where}.operator",
+                f"{item_path}.operator",
                 operator,
                 'operator must be Exists when `key` is empty, which means "match all values and all keys"',
             )
         if "tolerationSeconds" in toleration and effect != "NoExecute":
-            errors.invalid(f"{where}.effect", effect, "effect must be 'NoExecute' when `tolerationSeconds` is set")
+            errors.invalid(f"{item_path}.effect", effect, "effect must be 'NoExecute' when `tolerationSeconds` is set")
         match operator:
             case "" | "Equal":
-                errors.format(f"{where}.operator", value, formats.label_value(value))
+                errors.format(f"{item_path}.operator", value, formats.label_value(value))
             case "Exists" if value:
-                errors.invalid(f"{where}.operator", value, "value must be empty when `operator` is 'Exists'")
+                errors.invalid(f"{item_path}.operator", value, "value must be empty when `operator` is 'Exists'")
             case "Exists":
                 pass
             case _:
-                errors.unsupported(f"{where}.operator", operator, ("Equal", "Exists"))
+                errors.unsupported(f"{item_path}.operator", operator, ("Equal", "Exists"))
         if effect:
-            errors.one_of(f"{where}.effect", effect, TAINT_EFFECTS)
+            errors.one_of(f"{item_path}.effect", effect, TAINT_EFFECTS)
 
 
 def _validate_spread(constraints: Any, path: str, errors: ErrorList) -> None:
-    pairs = [(one.get("topologyKey", ""), one.get("whenUnsatisfiable", "")) for one in constraints]
+    pairs = [(constraint.get("topologyKey", ""), constraint.get("whenUnsatisfiable", "")) for constraint in constraints]
     last_index = {pair: index for index, pair in enumerate(pairs)}
     for index, constraint in enumerate(constraints):
-        where, (key, action) = at(path, index), pairs[index]
+        item_path, (key, action) = at(path, index), pairs[index]
         if constraint.get("maxSkew", 0) <= 0:
-            errors.invalid(f"{where}.maxSkew", constraint.get("maxSkew", 0), "must be greater than zero")
+            errors.invalid(f"{item_path}.maxSkew", constraint.get("maxSkew", 0), "must be greater than zero")
         if not key:
-            errors.required(f"{where}.topologyKey", "can not be empty")
-        errors.one_of(f"{where}.whenUnsatisfiable", action, ("DoNotSchedule", "ScheduleAnyway"))
+            errors.required(f"{item_path}.topologyKey", "can not be empty")
+        errors.one_of(f"{item_path}.whenUnsatisfiable", action, ("DoNotSchedule", "ScheduleAnyway"))
         if last_index[key, action] > index:
-            errors.duplicate(f"{where}.{{topologyKey, whenUnsatisfiable}}", f"{{{key}, {action}}}")
+            errors.duplicate(f"{item_path}.{{topologyKey, whenUnsatisfiable}}", f"{{{key}, {action}}}")
         if "minDomains" in constraint:
-            fewest = constraint["minDomains"]
-            if fewest <= 0:
-                errors.invalid(f"{where}.minDomains", fewest, "must be greater than zero")
+            min_domains = constraint["minDomains"]
+            if min_domains <= 0:
+                errors.invalid(f"{item_path}.minDomains", min_domains, "must be greater than zero")
             if action != "DoNotSchedule":
                 errors.invalid(
-                    f"{where}.minDomains",
-                    fewest,
+                    f"{item_path}.minDomains",
+                    min_domains,
                     f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}",
                 )
         for name in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
             if name in constraint:
-                errors.one_of(f"{where}.{name}", constraint[name], ("Honor", "Ignore"))
-        _validate_label_keys(constraint, where, ("matchLabelKeys",), errors)
+                errors.one_of(f"{item_path}.{name}", constraint[name], ("Honor", "Ignore"))
+        _validate_label_keys(constraint, item_path, ("matchLabelKeys",), errors)
         if "labelSelector" in constraint:
-            validate_selector(constraint["labelSelector"], f"{where}.labelSelector", errors)
+            validate_selector(constraint["labelSelector"], f"{item_path}.labelSelector", errors)

@@ -1,7 +1,7 @@
 """In-place resize of the CPU and memory of a pod and of its containers.
 
-Only amounts change, never which are named at all, nor the pod's quality-of-service class: that decides where the pod's cgroups
-are. Source: KEP-1287, Kubernetes' core validation.
+A resize cannot remove a request or limit. It cannot change the pod's QoS class either, because the class determines the
+pod's cgroup path. Source: KEP-1287, Kubernetes' core validation.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ LISTS = ("containers", "initContainers")
 Document = dict[str, Any]
 
 
-def _taken(document: Document, old: Document, _now: str) -> Document:
-    """The stored pod with the spec that was sent: forbidden changes are refused, not ignored."""
+def _prepare(document: Document, old: Document, _now: str) -> Document:
+    """Return the stored pod with the request's whole spec, so that validation rejects forbidden changes."""
     requested = copy({"spec": document.get("spec", {})})["spec"]
     for name in ("nodeName", "priority", "preemptionPolicy", "serviceAccountName", "serviceAccount"):
         if name in old["spec"]:
@@ -35,38 +35,40 @@ def _taken(document: Document, old: Document, _now: str) -> Document:
 
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
-    requested, given = new["spec"], old["spec"]
+    requested, stored = new["spec"], old["spec"]
     if old.get("status", {}).get("phase") in FINISHED:
         errors.forbidden("", "a pod that has finished cannot be resized")
         return
     if (
-        given.get("nodeSelector", {}).get("kubernetes.io/os") == "windows"
-        or given.get("os", {}).get("name") == "windows"
+        stored.get("nodeSelector", {}).get("kubernetes.io/os") == "windows"
+        or stored.get("os", {}).get("name") == "windows"
     ):
         errors.forbidden("", "windows pods cannot be resized")
         return
-    before = len(errors.causes)
-    same = copy({"spec": requested})["spec"]
+    error_count = len(errors.causes)
+    reverted = copy({"spec": requested})["spec"]
     for kind in LISTS:
-        if not _has_same_containers(requested.get(kind, ()), given.get(kind, ()), kind, errors):
+        if not _has_same_containers(requested.get(kind, ()), stored.get(kind, ()), kind, errors):
             return
-        for index, (ours, theirs) in enumerate(zip(requested.get(kind, ()), given.get(kind, ()), strict=True)):
-            where = f"{at(f'spec.{kind}', index)}.resources"
-            _validate_amounts(ours.get("resources", {}), theirs.get("resources", {}), where, errors)
-            validate_resources(ours.get("resources", {}), where, errors)
-            same[kind][index]["resources"] = theirs.get("resources", {})
-    if requested.get("resources") != given.get("resources"):
-        _validate_pod_level_change(requested, given, errors)
-        same["resources"] = given.get("resources")
-        if same["resources"] is None:
-            del same["resources"]
+        for index, (new_container, old_container) in enumerate(
+            zip(requested.get(kind, ()), stored.get(kind, ()), strict=True)
+        ):
+            path = f"{at(f'spec.{kind}', index)}.resources"
+            _validate_amounts(new_container.get("resources", {}), old_container.get("resources", {}), path, errors)
+            validate_resources(new_container.get("resources", {}), path, errors)
+            reverted[kind][index]["resources"] = old_container.get("resources", {})
+    if requested.get("resources") != stored.get("resources"):
+        _validate_pod_level_change(requested, stored, errors)
+        reverted["resources"] = stored.get("resources")
+        if reverted["resources"] is None:
+            del reverted["resources"]
     validate_pod_level(requested, "spec", errors)
-    if len(errors.causes) > before:
+    if len(errors.causes) > error_count:
         return
-    if same != given:
-        changed = sorted(name for name in {*same, *given} if same.get(name) != given.get(name))
+    if reverted != stored:
+        changed = sorted(name for name in {*reverted, *stored} if reverted.get(name) != stored.get(name))
         errors.forbidden("spec", f"only cpu and memory resources are mutable by a resize, not {', '.join(changed)}")
-    elif (new_class := qos_class(from_spec(requested))) != (old_class := qos_class(from_spec(given))):
+    elif (new_class := qos_class(from_spec(requested))) != (old_class := qos_class(from_spec(stored))):
         errors.invalid(
             "spec",
             new_class,
@@ -75,28 +77,28 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
 
 
 def _has_same_containers(
-    requested: Sequence[Document], given: Sequence[Document], kind: str, errors: ErrorList
+    requested: Sequence[Document], stored: Sequence[Document], kind: str, errors: ErrorList
 ) -> bool:
-    if len(requested) != len(given):
+    if len(requested) != len(stored):
         errors.forbidden(f"spec.{kind}", f"{kind} may not be added or removed on resize")
         return False
-    renamed = [index for index, container in enumerate(given) if container.get("name") != requested[index].get("name")]
+    renamed = [index for index, container in enumerate(stored) if container.get("name") != requested[index].get("name")]
     for index in renamed:
         errors.forbidden(f"{at(f'spec.{kind}', index)}.name", f"{kind} may not be renamed or reordered on resize")
     return not renamed
 
 
-def _validate_pod_level_change(requested: Document, given: Document, errors: ErrorList) -> None:
+def _validate_pod_level_change(requested: Document, stored: Document, errors: ErrorList) -> None:
     if "resources" not in requested:
         errors.forbidden("spec.resources", "pod-level resources cannot be removed")
         return
-    _validate_amounts(requested["resources"], given.get("resources", {}), "spec.resources", errors)
+    _validate_amounts(requested["resources"], stored.get("resources", {}), "spec.resources", errors)
     validate_resources(requested["resources"], "spec.resources", errors)
 
 
-def _validate_amounts(requested: Mapping[str, Any], given: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+def _validate_amounts(requested: Mapping[str, Any], stored: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     for kind in ("limits", "requests"):
-        new, old = requested.get(kind, {}), given.get(kind, {})
+        new, old = requested.get(kind, {}), stored.get(kind, {})
         for name in sorted({*new, *old}):
             if new.get(name) == old.get(name):
                 continue
@@ -106,4 +108,4 @@ def _validate_amounts(requested: Mapping[str, Any], given: Mapping[str, Any], pa
                 errors.forbidden(f"{path}.{kind}", f"resource {kind} cannot be removed: {name}")
 
 
-UPDATE = SubresourceUpdate(_taken, _validate)
+UPDATE = SubresourceUpdate(_prepare, _validate)

@@ -29,7 +29,7 @@ _NOT_WINDOWS_CONTAINER: Final = (
 )  # fmt: skip
 
 
-def validate_of_container(context: Context, path: str, errors: ErrorList, *, host_users: bool = True) -> None:
+def validate_container_security(context: Context, path: str, errors: ErrorList, *, host_users: bool = True) -> None:
     """Check a container's security context."""
     _validate_ids(context, ("runAsUser", "runAsGroup"), path, errors)
     if "procMount" in context:
@@ -37,62 +37,64 @@ def validate_of_container(context: Context, path: str, errors: ErrorList, *, hos
         if context["procMount"] == "Unmasked" and host_users:
             errors.invalid(f"{path}.procMount", "Unmasked", "`hostUsers` must be false to use `Unmasked`")
     if context.get("allowPrivilegeEscalation") is False:
-        why = "cannot set `allowPrivilegeEscalation` to false and"
+        detail = "cannot set `allowPrivilegeEscalation` to false and"
         if context.get("privileged"):
-            errors.invalid(path, context, f"{why} `privileged` to true")
+            errors.invalid(path, context, f"{detail} `privileged` to true")
         if "CAP_SYS_ADMIN" in context.get("capabilities", {}).get("add", ()):
-            errors.invalid(path, context, f"{why} `capabilities.Add` CAP_SYS_ADMIN")
+            errors.invalid(path, context, f"{detail} `capabilities.Add` CAP_SYS_ADMIN")
     _validate_profiles(context, path, errors)
     _validate_windows(context, path, errors)
 
 
-def validate_of_pod(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check a pod's security context, and what else of its spec is about what it shares with its host."""
-    context, where = spec.get("securityContext", {}), f"{path}.securityContext"
-    _validate_ids(context, ("fsGroup", "runAsUser", "runAsGroup"), where, errors)
+def validate_pod_security(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    """Validate a pod's security context and its use of host namespaces."""
+    context, field_path = spec.get("securityContext", {}), f"{path}.securityContext"
+    _validate_ids(context, ("fsGroup", "runAsUser", "runAsGroup"), field_path, errors)
     for index, group in enumerate(context.get("supplementalGroups", ())):
-        errors.between(at(f"{where}.supplementalGroups", index), group, 0, ID_MAX)
+        errors.between(at(f"{field_path}.supplementalGroups", index), group, 0, ID_MAX)
     for name, supported in (
         ("fsGroupChangePolicy", ("Always", "OnRootMismatch")),
         ("supplementalGroupsPolicy", ("Merge", "Strict")),
         ("seLinuxChangePolicy", ("MountOption", "Recursive")),
     ):
         if name in context:
-            errors.one_of(f"{where}.{name}", context[name], supported)
+            errors.one_of(f"{field_path}.{name}", context[name], supported)
     if spec.get("shareProcessNamespace") and spec.get("hostPID"):
         errors.invalid(
-            f"{where}.shareProcessNamespace", True, "ShareProcessNamespace and HostPID cannot both be enabled"
+            f"{field_path}.shareProcessNamespace", True, "ShareProcessNamespace and HostPID cannot both be enabled"
         )
-    _validate_sysctls(context.get("sysctls", ()), f"{where}.sysctls", spec, errors)
-    _validate_profiles(context, where, errors)
-    _validate_windows(context, where, errors)
+    _validate_sysctls(context.get("sysctls", ()), f"{field_path}.sysctls", spec, errors)
+    _validate_profiles(context, field_path, errors)
+    _validate_windows(context, field_path, errors)
     if spec.get("hostUsers") is False:
-        for name, shown in (("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")):
+        for name, error_name in (("hostNetwork", "hostNetwork"), ("hostPID", "HostPID"), ("hostIPC", "HostIPC")):
             if spec.get(name):
-                errors.forbidden(f"{path}.{shown}", "when `hostUsers` is false")
+                errors.forbidden(f"{path}.{error_name}", "when `hostUsers` is false")
     _validate_host_process(spec, path, errors)
 
 
-def validate_system(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+def validate_os(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     """Check that a pod that names its operating system uses no fields that the system lacks."""
     name, context = spec["os"].get("name", ""), spec.get("securityContext", {})
     if not name:
         errors.required(f"{path}.os.name")
     elif name == "linux":
-        for where, one in (
+        for field_path, security_context in (
             (f"{path}.securityContext", context),
-            *((f"{place}.securityContext", security) for place, security in _contexts(spec, path)),
+            *((f"{container_path}.securityContext", security) for container_path, security in _contexts(spec, path)),
         ):
-            if "windowsOptions" in one:
-                errors.forbidden(f"{where}.windowsOptions", "windows options cannot be set for a linux pod")
+            if "windowsOptions" in security_context:
+                errors.forbidden(f"{field_path}.windowsOptions", "windows options cannot be set for a linux pod")
     elif name == "windows":
-        why = "cannot be set for a windows pod"
-        found = [f"{path}.securityContext.{one}" for one in _NOT_WINDOWS_POD if one in context]
-        found += [f"{path}.{one}" for one in _NOT_WINDOWS_SPEC if one in spec]
-        for place, security in _contexts(spec, path):
-            found += [f"{place}.securityContext.{one}" for one in _NOT_WINDOWS_CONTAINER if one in security]
-        for where in found:
-            errors.forbidden(where, why)
+        detail = "cannot be set for a windows pod"
+        forbidden_paths = [f"{path}.securityContext.{field}" for field in _NOT_WINDOWS_POD if field in context]
+        forbidden_paths += [f"{path}.{field}" for field in _NOT_WINDOWS_SPEC if field in spec]
+        for container_path, security in _contexts(spec, path):
+            forbidden_paths += [
+                f"{container_path}.securityContext.{field}" for field in _NOT_WINDOWS_CONTAINER if field in security
+            ]
+        for field_path in forbidden_paths:
+            errors.forbidden(field_path, detail)
     else:
         errors.unsupported(f"{path}.os", name, ("linux", "windows"))
 
@@ -112,47 +114,51 @@ def _validate_profiles(context: Context, path: str, errors: ErrorList) -> None:
     for name, title in (("seccompProfile", "seccomp"), ("appArmorProfile", "AppArmor")):
         if name not in context:
             continue
-        profile, where = context[name], f"{path}.{name}"
+        profile, field_path = context[name], f"{path}.{name}"
         kind, file = profile.get("type", ""), profile.get("localhostProfile")
         if not kind:
-            errors.required(f"{where}.type", f"type is required when {name} is set")
+            errors.required(f"{field_path}.type", f"type is required when {name} is set")
         else:
-            errors.one_of(f"{where}.type", kind, PROFILE_TYPES)
+            errors.one_of(f"{field_path}.type", kind, PROFILE_TYPES)
         if kind == "Localhost":
             if file is None or (name == "appArmorProfile" and not file.strip()):
-                errors.required(f"{where}.localhostProfile", f"must be set when {title} type is Localhost")
+                errors.required(f"{field_path}.localhostProfile", f"must be set when {title} type is Localhost")
             elif name == "appArmorProfile":
                 if file != file.strip():
-                    errors.invalid(f"{where}.localhostProfile", file, "must not be padded with whitespace")
+                    errors.invalid(f"{field_path}.localhostProfile", file, "must not be padded with whitespace")
             elif file.startswith("/"):
-                errors.invalid(f"{where}.localhostProfile", file, "must be a relative path")
+                errors.invalid(f"{field_path}.localhostProfile", file, "must be a relative path")
             elif ".." in file.split("/"):
-                errors.invalid(f"{where}.localhostProfile", file, "must not contain '..'")
+                errors.invalid(f"{field_path}.localhostProfile", file, "must not contain '..'")
         elif file is not None and (name == "seccompProfile" or kind in PROFILE_TYPES):
-            errors.invalid(f"{where}.localhostProfile", file, f"can only be set when {title} type is Localhost")
+            errors.invalid(f"{field_path}.localhostProfile", file, f"can only be set when {title} type is Localhost")
 
 
 def _validate_windows(context: Context, path: str, errors: ErrorList) -> None:
-    options, where = context.get("windowsOptions", {}), f"{path}.windowsOptions"
+    options, field_path = context.get("windowsOptions", {}), f"{path}.windowsOptions"
     if "gmsaCredentialSpecName" in options:
         name = options["gmsaCredentialSpecName"]
-        errors.format(f"{where}.gmsaCredentialSpecName", name, formats.dns_subdomain(name))
+        errors.format(f"{field_path}.gmsaCredentialSpecName", name, formats.dns_subdomain(name))
     for name in ("gmsaCredentialSpec", "runAsUserName"):
         if options.get(name) == "":
-            errors.invalid(f"{where}.{name}", "", f"{name} cannot be an empty string")
+            errors.invalid(f"{field_path}.{name}", "", f"{name} cannot be an empty string")
     if options.get("runAsUserName", "").count("\\") > 1:
         errors.invalid(
-            f"{where}.runAsUserName", options["runAsUserName"], "runAsUserName cannot contain more than one backslash"
+            f"{field_path}.runAsUserName",
+            options["runAsUserName"],
+            "runAsUserName cannot contain more than one backslash",
         )
 
 
 def _validate_host_process(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check that all containers run as processes of their (Windows) host, or none."""
-    whole = spec.get("securityContext", {}).get("windowsOptions", {}).get("hostProcess")
-    single = [context.get("windowsOptions", {}).get("hostProcess", whole) for _, context in _contexts(spec, path)]
-    if not any(single):
+    """Check that either all containers or none are Windows HostProcess containers, which also require hostNetwork."""
+    pod_setting = spec.get("securityContext", {}).get("windowsOptions", {}).get("hostProcess")
+    per_container = [
+        context.get("windowsOptions", {}).get("hostProcess", pod_setting) for _, context in _contexts(spec, path)
+    ]
+    if not any(per_container):
         return
-    if not all(single):
+    if not all(per_container):
         errors.invalid(
             path, "", "If pod contains any hostProcess containers then all containers must be HostProcess containers"
         )
@@ -165,18 +171,18 @@ def _validate_host_process(spec: Mapping[str, Any], path: str, errors: ErrorList
 def _validate_sysctls(sysctls: Any, path: str, spec: Mapping[str, Any], errors: ErrorList) -> None:
     names = set()
     for index, sysctl in enumerate(sysctls):
-        where, name = f"{at(path, index)}.name", sysctl.get("name", "")
-        plain = name.replace("/", ".")
+        field_path, name = f"{at(path, index)}.name", sysctl.get("name", "")
+        dotted = name.replace("/", ".")
         if not name:
-            errors.required(where)
+            errors.required(field_path)
         elif len(name) > SYSCTL_MAX or not _sysctl(name):
             errors.invalid(
-                where, name, f"must have at most {SYSCTL_MAX} characters: lower-case names joined by '.' or '/'"
+                field_path, name, f"must have at most {SYSCTL_MAX} characters: lower-case names joined by '.' or '/'"
             )
         elif name in names:
-            errors.duplicate(where, name)
-        if spec.get("hostNetwork") and plain.startswith("net."):
-            errors.invalid(where, name, "may not be specified when 'hostNetwork' is true")
-        elif spec.get("hostIPC") and plain.startswith(("kernel.sem", "kernel.msg", "kernel.shm", "fs.mqueue.")):
-            errors.invalid(where, name, "may not be specified when 'hostIPC' is true")
+            errors.duplicate(field_path, name)
+        if spec.get("hostNetwork") and dotted.startswith("net."):
+            errors.invalid(field_path, name, "may not be specified when 'hostNetwork' is true")
+        elif spec.get("hostIPC") and dotted.startswith(("kernel.sem", "kernel.msg", "kernel.shm", "fs.mqueue.")):
+            errors.invalid(field_path, name, "may not be specified when 'hostIPC' is true")
         names.add(name)

@@ -17,7 +17,7 @@ from control.registry.kinds.pods.ephemeral import validate_ephemeral_containers
 from control.registry.kinds.pods.lifecycle import APPARMOR
 from control.registry.kinds.pods.placement import validate_placement
 from control.registry.kinds.pods.resources import validate_resources
-from control.registry.kinds.pods.security import LISTS, validate_of_pod, validate_system
+from control.registry.kinds.pods.security import LISTS, validate_os, validate_pod_security
 from control.registry.kinds.pods.volumes import validate_volumes
 from control.registry.metadata import validate_annotations, validate_labels
 
@@ -38,19 +38,19 @@ def validate_pod(document: Mapping[str, Any], errors: ErrorList) -> None:
     validate_pod_spec(spec, "spec", errors, is_pod=True)
     if not spec.get("serviceAccountName"):
         for index, volume in enumerate(spec.get("volumes", ())):
-            for number, source in enumerate(volume.get("projected", {}).get("sources") or ()):
+            for position, source in enumerate(volume.get("projected", {}).get("sources") or ()):
                 if "serviceAccountToken" in source:
-                    where = at(f"{at('spec.volumes', index)}.projected.sources", number)
+                    item_path = at(f"{at('spec.volumes', index)}.projected.sources", position)
                     errors.forbidden(
-                        f"{where}.serviceAccountToken", "must not be specified when serviceAccountName is not set"
+                        f"{item_path}.serviceAccountToken", "must not be specified when serviceAccountName is not set"
                     )
     for index, volume in enumerate(spec.get("volumes", ())):
-        if "image" in volume and not volume["image"].get("reference"):  # a template may leave it open
+        if "image" in volume and not volume["image"].get("reference"):  # optional in a template
             errors.required(f"{at('spec.volumes', index)}.image.reference")
 
 
 def validate_new_pod(document: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check what may be in a pod later but not when it is made."""
+    """Apply the additional rules for creating a pod."""
     spec = document["spec"]
     if spec.get("ephemeralContainers"):
         errors.forbidden("spec.ephemeralContainers", "cannot be set on create")
@@ -60,7 +60,7 @@ def validate_new_pod(document: Mapping[str, Any], errors: ErrorList) -> None:
 
 
 def validate_template(template: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check a pod template. (Its metadata is at `labels` and `annotations`, as Kubernetes' paths have it.)"""
+    """Validate a pod template. As in Kubernetes, the error paths of its labels and annotations omit `metadata`."""
     metadata, spec = template.get("metadata", {}), template.get("spec", {})
     validate_labels(metadata.get("labels", {}), f"{path}.labels", errors)
     validate_annotations(metadata.get("annotations", {}), f"{path}.annotations", errors)
@@ -75,19 +75,19 @@ def _validate_annotations(
 ) -> None:
     """Check the annotations that something in the cluster acts on."""
     for key, value in annotations.items():
-        where = keyed(path, key)
+        item_path = keyed(path, key)
         if key == MIRROR and not spec.get("nodeName"):
-            errors.invalid(where, value, "must set spec.nodeName if mirror pod annotation is set")
+            errors.invalid(item_path, value, "must set spec.nodeName if mirror pod annotation is set")
         elif key == DELETION_COST:
             digits = value.removeprefix("-")
             if not digits.isdecimal() or (len(digits) > 1 and digits[0] == "0") or int(digits) >= 1 << 31:
-                errors.invalid(where, value, "must be a 32bit integer")
+                errors.invalid(item_path, value, "must be a 32bit integer")
         elif key.startswith(APPARMOR):
             name = key.removeprefix(APPARMOR)
-            if name not in {one.get("name") for kind in LISTS for one in spec.get(kind, ())}:
-                errors.invalid(where, name, "container not found")
+            if name not in {container.get("name") for kind in LISTS for container in spec.get(kind, ())}:
+                errors.invalid(item_path, name, "container not found")
             if value not in ("", "runtime/default", "unconfined") and not value.startswith("localhost/"):
-                errors.invalid(where, value, f'invalid AppArmor profile name: "{value}"')
+                errors.invalid(item_path, value, f'invalid AppArmor profile name: "{value}"')
 
 
 def validate_pod_spec(spec: Mapping[str, Any], path: str, errors: ErrorList, *, is_pod: bool = False) -> None:
@@ -99,21 +99,21 @@ def validate_pod_spec(spec: Mapping[str, Any], path: str, errors: ErrorList, *, 
         validate_resources(spec["resources"], f"{path}.resources", errors)
     errors.one_of(f"{path}.restartPolicy", spec.get("restartPolicy"), RESTART_POLICIES)
     errors.one_of(f"{path}.dnsPolicy", spec.get("dnsPolicy"), DNS_POLICIES)
-    validate_of_pod(spec, path, errors)
+    validate_pod_security(spec, path, errors)
     validate_placement(spec, path, errors)
     _validate_dns(spec, f"{path}.dnsConfig", errors)
     _validate_gates(spec, path, errors)
     _validate_names(spec, path, errors)
     errors.between(f"{path}.activeDeadlineSeconds", spec.get("activeDeadlineSeconds"), 1, DEADLINE_MAX)
     for index, alias in enumerate(spec.get("hostAliases", ())):
-        where = at(f"{path}.hostAliases", index)
-        errors.format(f"{where}.ip", alias.get("ip", ""), formats.ip_address(alias.get("ip", "")))
-        for number, name in enumerate(alias.get("hostnames", ())):
-            errors.format(at(f"{where}.hostnames", number), name, formats.dns_subdomain(name))
+        item_path = at(f"{path}.hostAliases", index)
+        errors.format(f"{item_path}.ip", alias.get("ip", ""), formats.ip_address(alias.get("ip", "")))
+        for position, name in enumerate(alias.get("hostnames", ())):
+            errors.format(at(f"{item_path}.hostnames", position), name, formats.dns_subdomain(name))
     if "preemptionPolicy" in spec:
         errors.one_of(f"{path}.preemptionPolicy", spec["preemptionPolicy"], PREEMPTION_POLICIES)
     if "os" in spec:
-        validate_system(spec, path, errors)
+        validate_os(spec, path, errors)
 
 
 def _validate_names(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -142,10 +142,10 @@ def _validate_gates(spec: Mapping[str, Any], path: str, errors: ErrorList) -> No
     gates = [gate.get("name", "") for gate in spec.get("schedulingGates", ())]
     seen: set[str] = set()
     for index, name in enumerate(gates):
-        where = at(f"{path}.schedulingGates", index)
-        errors.format(where, name, formats.qualified_name(name))
+        item_path = at(f"{path}.schedulingGates", index)
+        errors.format(item_path, name, formats.qualified_name(name))
         if name in seen:
-            errors.duplicate(where, name)
+            errors.duplicate(item_path, name)
         seen.add(name)
     for index, gate in enumerate(spec.get("readinessGates", ())):
         kind = gate.get("conditionType", "")
@@ -155,23 +155,23 @@ def _validate_gates(spec: Mapping[str, Any], path: str, errors: ErrorList) -> No
 def _validate_resource_claims(claims: Any, path: str, errors: ErrorList) -> None:
     names: set[str] = set()
     for index, claim in enumerate(claims):
-        where, name = at(path, index), claim.get("name", "")
+        item_path, name = at(path, index), claim.get("name", "")
         if not name:
-            errors.required(f"{where}.name")
+            errors.required(f"{item_path}.name")
         elif name in names:
-            errors.duplicate(f"{where}.name", name)
+            errors.duplicate(f"{item_path}.name", name)
         else:
-            errors.format(f"{where}.name", name, formats.dns_label(name))
+            errors.format(f"{item_path}.name", name, formats.dns_label(name))
         names.add(name)
         sources = [key for key in ("resourceClaimName", "resourceClaimTemplateName") if key in claim]
         if len(sources) > 1:
             errors.invalid(
-                where, claim, "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
+                item_path, claim, "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
             )
         elif not sources:
-            errors.invalid(where, claim, "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`")
+            errors.invalid(item_path, claim, "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`")
         for key in sources:
-            errors.format(f"{where}.{key}", claim[key], formats.dns_subdomain(claim[key]))
+            errors.format(f"{item_path}.{key}", claim[key], formats.dns_subdomain(claim[key]))
 
 
 def _validate_dns(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -200,36 +200,40 @@ def _validate_dns(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None
 
 
 def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check that only what may change of a pod did: images, the deadline (down), tolerations (more), gates (fewer)."""
-    requested, given = new["spec"], old["spec"]
-    _validate_deadline(requested, given, errors)
-    _validate_added_tolerations(requested, given, errors)
-    before = {gate.get("name") for gate in given.get("schedulingGates", ())}
+    """Reject changes to a pod's immutable fields.
+
+    An update may change images, lower the deadline, add tolerations and remove scheduling gates. The allowed changes
+    are reverted in a copy of the spec, which must then equal the stored spec.
+    """
+    requested, stored = new["spec"], old["spec"]
+    _validate_deadline(requested, stored, errors)
+    _validate_added_tolerations(requested, stored, errors)
+    old_gates = {gate.get("name") for gate in stored.get("schedulingGates", ())}
     for index, gate in enumerate(requested.get("schedulingGates", ())):
-        if gate.get("name") not in before:
+        if gate.get("name") not in old_gates:
             errors.forbidden(
                 f"{at('spec.schedulingGates', index)}.name",
                 f"only deletion is allowed, but found new scheduling gate '{gate.get('name')}'",
             )
     for kind in ("containers", "initContainers"):
-        if len(requested.get(kind, ())) != len(given.get(kind, ())):
+        if len(requested.get(kind, ())) != len(stored.get(kind, ())):
             errors.forbidden(f"spec.{kind}", "pod updates may not add or remove containers")
             return
-    same = copy({"spec": requested})["spec"]
+    reverted = copy({"spec": requested})["spec"]
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
-        _carry(same, given, name)
-    if given.get("schedulingGates"):  # not placed yet: it may still be kept to fewer nodes (KEP-3838)
-        if given.get("nodeSelector", {}).items() <= requested.get("nodeSelector", {}).items():
-            _carry(same, given, "nodeSelector")
-        if not given.get("affinity", {}).get("nodeAffinity"):
-            _carry_node_affinity(same, given)
+        _copy_field(reverted, stored, name)
+    if stored.get("schedulingGates"):  # a gated pod's node selection may still be narrowed (KEP-3838)
+        if stored.get("nodeSelector", {}).items() <= requested.get("nodeSelector", {}).items():
+            _copy_field(reverted, stored, "nodeSelector")
+        if not stored.get("affinity", {}).get("nodeAffinity"):
+            _revert_node_affinity(reverted, stored)
     for kind in ("containers", "initContainers"):
-        for ours, theirs in zip(same.get(kind, ()), given.get(kind, ()), strict=True):
-            _carry(ours, theirs, "image")
-    differing = sorted(name for name in {*same, *given} if same.get(name) != given.get(name))
+        for new_container, old_container in zip(reverted.get(kind, ()), stored.get(kind, ()), strict=True):
+            _copy_field(new_container, old_container, "image")
+    differing = sorted(name for name in {*reverted, *stored} if reverted.get(name) != stored.get(name))
     if differing:
         remedy = "Delete the pod and create it again"
-        if _resources(requested) != _resources(given):
+        if _resources(requested) != _resources(stored):
             remedy += ", or change cpu and memory in place with `--subresource resize`"
         errors.forbidden(
             "spec",
@@ -240,29 +244,29 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
 
 
 def _resources(spec: Mapping[str, Any]) -> list[Any]:
-    """The requests and limits of a pod and of each of its containers."""
+    """Return the requests and limits of a pod and of each of its containers."""
     return [part.get("resources") for part in (spec, *spec.get("initContainers", ()), *spec.get("containers", ()))]
 
 
 def _validate_added_tolerations(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
     """Check that every existing toleration is kept; only its seconds may change."""
 
-    def plain(spec: Mapping[str, Any]) -> set[frozenset[tuple[str, Any]]]:
+    def without_seconds(spec: Mapping[str, Any]) -> set[frozenset[tuple[str, Any]]]:
         return {
             frozenset(item for item in toleration.items() if item[0] != "tolerationSeconds")
             for toleration in spec.get("tolerations", ())
         }
 
-    if not plain(old) <= plain(new):
+    if not without_seconds(old) <= without_seconds(new):
         errors.forbidden("spec.tolerations", "existing toleration can not be modified except its tolerationSeconds")
 
 
-def _carry_node_affinity(to: dict[str, Any], source: Mapping[str, Any]) -> None:
-    affinity = {key: value for key, value in to.get("affinity", {}).items() if key != "nodeAffinity"}
+def _revert_node_affinity(target: dict[str, Any], source: Mapping[str, Any]) -> None:
+    affinity = {key: value for key, value in target.get("affinity", {}).items() if key != "nodeAffinity"}
     if affinity or "affinity" in source:
-        to["affinity"] = affinity
+        target["affinity"] = affinity
     else:
-        to.pop("affinity", None)
+        target.pop("affinity", None)
 
 
 def _validate_deadline(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
@@ -271,8 +275,8 @@ def _validate_deadline(new: Mapping[str, Any], old: Mapping[str, Any], errors: E
         errors.invalid("spec.activeDeadlineSeconds", after, f"must be less than or equal to previous value ({before})")
 
 
-def _carry(to: dict[str, Any], source: Mapping[str, Any], name: str) -> None:
+def _copy_field(target: dict[str, Any], source: Mapping[str, Any], name: str) -> None:
     if name in source:
-        to[name] = source[name]
+        target[name] = source[name]
     else:
-        to.pop(name, None)
+        target.pop(name, None)

@@ -1,7 +1,7 @@
-"""Rules for volumes: one source each, and what each source needs.
+"""Validates a pod's volumes and their sources.
 
-Source: Kubernetes' core validation, whose field paths these are, also where they are not those of the document
-(`persistentDisk`, or no index).
+The rules and error paths are those of Kubernetes' core validation, even where a path differs from the document's
+(`persistentDisk`, or a missing index).
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ HOST_PATH_TYPES: Final = (
     "", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate", "File", "FileOrCreate", "Socket"
 )  # fmt: skip
 MODE_MAX: Final = 0o777  # permission bits of a projected file
-TOKEN_SECONDS: Final = (600, 1 << 32)  # shortest and longest life that may be asked of a projected token
-BYTE_MAX: Final = 255  # of a LUN, and of a partition
+TOKEN_SECONDS: Final = (600, 1 << 32)  # minimum and maximum lifetime of a projected token
+BYTE_MAX: Final = 255  # the largest LUN or partition number
 KEY_TYPES: Final = ("ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519", "RSA3072", "RSA4096")
 
-# What a source cannot do without.
-PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")  # of images, a container's as well
+PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")  # for image volumes and containers
+# The required fields of each volume source.
 REQUIRED: Final[Mapping[str, tuple[str, ...]]] = {
     "awsElasticBlockStore": ("volumeID",),
     "azureDisk": ("diskName", "diskURI"),
@@ -67,22 +67,22 @@ def validate_volumes(volumes: Any, path: str, errors: ErrorList) -> None:
     """Check a pod spec's volumes."""
     names: set[str] = set()
     for index, volume in enumerate(volumes):
-        where, name = at(path, index), volume.get("name", "")
+        item_path, name = at(path, index), volume.get("name", "")
         if not name:
-            errors.required(f"{where}.name")
-        elif why := formats.dns_label(name):
-            errors.invalid(f"{where}.name", name, why)
+            errors.required(f"{item_path}.name")
+        elif problem := formats.dns_label(name):
+            errors.invalid(f"{item_path}.name", name, problem)
         elif name in names:
-            errors.duplicate(f"{where}.name", name)
+            errors.duplicate(f"{item_path}.name", name)
         names.add(name)
         sources = [kind for kind in _ORDER if kind in volume]
         if not sources:
-            errors.required(where, "must specify a volume type")
+            errors.required(item_path, "must specify a volume type")
         for kind in sources[1:]:
-            errors.forbidden(f"{where}.{kind}", "may not specify more than 1 volume type")
+            errors.forbidden(f"{item_path}.{kind}", "may not specify more than 1 volume type")
         for kind in sources[:1]:
-            inner = f"{where}.{'persistentDisk' if kind == 'gcePersistentDisk' else kind}"
-            validate_source(kind, volume[kind], inner, errors)
+            source_path = f"{item_path}.{'persistentDisk' if kind == 'gcePersistentDisk' else kind}"
+            validate_source(kind, volume[kind], source_path, errors)
 
 
 def validate_source(kind: str, source: Source, path: str, errors: ErrorList) -> None:
@@ -90,8 +90,8 @@ def validate_source(kind: str, source: Source, path: str, errors: ErrorList) -> 
     for name in REQUIRED.get(kind, ()):
         if not source.get(name):
             errors.required(f"{path}.{name}")
-    if more := _FURTHER.get(kind):
-        more(source, path, errors)
+    if validator := _SOURCE_VALIDATORS.get(kind):
+        validator(source, path, errors)
 
 
 def _empty_dir(source: Source, path: str, errors: ErrorList) -> None:
@@ -100,7 +100,7 @@ def _empty_dir(source: Source, path: str, errors: ErrorList) -> None:
 
 
 def _host_path(source: Source, path: str, errors: ErrorList) -> None:
-    without_backsteps(source.get("path", ""), f"{path}.path", errors)
+    _validate_no_backsteps(source.get("path", ""), f"{path}.path", errors)
     errors.one_of(f"{path}.type", source.get("type", ""), HOST_PATH_TYPES)
 
 
@@ -115,12 +115,12 @@ def _files(source: Source, path: str, errors: ErrorList) -> None:
 
 def _validate_items(source: Source, path: str, errors: ErrorList) -> None:
     for index, item in enumerate(source.get("items", ())):
-        where = at(f"{path}.items", index)
+        item_path = at(f"{path}.items", index)
         for name in ("key", "path"):
             if not item.get(name):
-                errors.required(f"{where}.{name}")
-        validate_file_path(item.get("path", ""), f"{where}.path", errors)
-        _validate_mode(item, where, "mode", errors)
+                errors.required(f"{item_path}.{name}")
+        validate_file_path(item.get("path", ""), f"{item_path}.path", errors)
+        _validate_mode(item, item_path, "mode", errors)
 
 
 def _nfs(source: Source, path: str, errors: ErrorList) -> None:
@@ -151,13 +151,13 @@ def _fc(source: Source, path: str, errors: ErrorList) -> None:
 
 
 def _flocker(source: Source, path: str, errors: ErrorList) -> None:
-    named, identified = source.get("datasetName", ""), source.get("datasetUUID")
-    if not named and not identified:
+    dataset_name, dataset_uuid = source.get("datasetName", ""), source.get("datasetUUID")
+    if not dataset_name and not dataset_uuid:
         errors.required(path, "one of datasetName and datasetUUID is required")
-    if named and identified:
+    if dataset_name and dataset_uuid:
         errors.invalid(path, "resource", "datasetName and datasetUUID can not be specified simultaneously")
-    if "/" in named:
-        errors.invalid(f"{path}.datasetName", named, "must not contain '/'")
+    if "/" in dataset_name:
+        errors.invalid(f"{path}.datasetName", dataset_name, "must not contain '/'")
 
 
 def _flex(source: Source, path: str, errors: ErrorList) -> None:
@@ -192,16 +192,16 @@ def _ephemeral(source: Source, path: str, errors: ErrorList) -> None:
     template = source.get("volumeClaimTemplate")
     if template is None:
         return
-    where, metadata = f"{path}.volumeClaimTemplate", template.get("metadata", {})
-    validate_annotations(metadata.get("annotations", {}), f"{where}.metadata.annotations", errors)
-    validate_labels(metadata.get("labels", {}), f"{where}.metadata.labels", errors)
+    item_path, metadata = f"{path}.volumeClaimTemplate", template.get("metadata", {})
+    validate_annotations(metadata.get("annotations", {}), f"{item_path}.metadata.annotations", errors)
+    validate_labels(metadata.get("labels", {}), f"{item_path}.metadata.labels", errors)
     for name in metadata:
         if name not in ("annotations", "labels"):
-            errors.forbidden(f"{where}.metadata.{name}", "cannot be set for an ephemeral volume")
-    validate_claim_spec(template.get("spec", {}), f"{where}.spec", errors)
+            errors.forbidden(f"{item_path}.metadata.{name}", "cannot be set for an ephemeral volume")
+    validate_claim_spec(template.get("spec", {}), f"{item_path}.spec", errors)
 
 
-# --- files of a pod's own making --------------------------------------------------------------------------------------
+# --- downward API and projected volumes ---
 
 
 def _downward(source: Source, path: str, errors: ErrorList) -> None:
@@ -226,23 +226,23 @@ def _validate_downward_file(file: Source, path: str, errors: ErrorList) -> None:
 
 
 def _projected(source: Source, path: str, errors: ErrorList) -> None:
-    """Sources of one volume put their files beside each other: no two at one path."""
+    """Validate a projected volume. Its sources share a directory, so their file paths must be unique."""
     _validate_mode(source, path, "defaultMode", errors)
-    taken: set[str] = set()
+    seen: set[str] = set()
     for index, projection in enumerate(source.get("sources") or ()):
-        where = at(f"{path}.sources", index)
+        item_path = at(f"{path}.sources", index)
         for kind, projected in projection.items():
-            _validate_projection(kind, projected, f"{where}.{kind}", path, errors)
+            _validate_projection(kind, projected, f"{item_path}.{kind}", path, errors)
             for file in _file_paths(kind, projected):
-                if file in taken:
+                if file in seen:
                     errors.invalid(path, file, "conflicting duplicate paths")
-                taken.add(file)
+                seen.add(file)
         if len(projection) > 1:
-            errors.forbidden(where, "may not specify more than 1 volume type per source")
+            errors.forbidden(item_path, "may not specify more than 1 volume type per source")
 
 
 def _file_paths(kind: str, source: Source) -> list[str]:
-    """Where a source puts its files. (A token's path may be taken twice, as Kubernetes has it.)"""
+    """Return the file paths of a projected source. As in Kubernetes, a token's path is not checked for conflicts."""
     if kind == "podCertificate":
         return [
             source[name] for name in ("credentialBundlePath", "keyPath", "certificateChainPath") if source.get(name)
@@ -297,32 +297,31 @@ def _validate_trust_bundle(source: Source, path: str, errors: ErrorList) -> None
 def _validate_certificate(source: Source, path: str, errors: ErrorList) -> None:
     errors.one_of(f"{path}.keyType", source.get("keyType", ""), KEY_TYPES)
     errors.at_least(f"{path}.maxExpirationSeconds", source.get("maxExpirationSeconds"), 3600)
-    places = [name for name in ("credentialBundlePath", "keyPath", "certificateChainPath") if source.get(name)]
-    for name in places:
+    path_fields = [name for name in ("credentialBundlePath", "keyPath", "certificateChainPath") if source.get(name)]
+    for name in path_fields:
         validate_file_path(source[name], f"{path}.{name}", errors)
-    if not places:
+    if not path_fields:
         errors.required(path, "specify at least one of credentialBundlePath, keyPath, and certificateChainPath")
 
 
 # --- paths and modes --------------------------------------------------------------------------------------------------
 
 
-def without_backsteps(value: str, path: str, errors: ErrorList) -> None:
-    """Check a path that may not lead out of what it is in."""
+def _validate_no_backsteps(value: str, path: str, errors: ErrorList) -> None:
     if ".." in value.split("/"):
         errors.invalid(path, value, "must not contain '..'")
 
 
-def validate_inner_path(value: str, path: str, errors: ErrorList) -> None:
+def validate_relative_path(value: str, path: str, errors: ErrorList) -> None:
     """Check a path that must stay inside a volume."""
     if value.startswith("/"):
         errors.invalid(path, value, "must be a relative path")
-    without_backsteps(value, path, errors)
+    _validate_no_backsteps(value, path, errors)
 
 
 def validate_file_path(value: str, path: str, errors: ErrorList) -> None:
-    """Check the path of a file that the node writes: names that begin with `..` are its own."""
-    validate_inner_path(value, path, errors)
+    """Validate the path of a projected file. Names that start with `..` are reserved for the agent."""
+    validate_relative_path(value, path, errors)
     if value.startswith("..") and not value.startswith("../"):
         errors.invalid(path, value, "must not start with '..'")
 
@@ -337,7 +336,7 @@ def _image(source: Source, path: str, errors: ErrorList) -> None:
     errors.one_of(f"{path}.pullPolicy", source.get("pullPolicy"), PULL_POLICIES)
 
 
-_FURTHER: Final[Mapping[str, Callable[[Source, str, ErrorList], None]]] = {
+_SOURCE_VALIDATORS: Final[Mapping[str, Callable[[Source, str, ErrorList], None]]] = {
     "awsElasticBlockStore": _partitioned,
     "azureDisk": _azure_disk,
     "cinder": _secret_ref,
@@ -350,7 +349,7 @@ _FURTHER: Final[Mapping[str, Callable[[Source, str, ErrorList], None]]] = {
     "flexVolume": _flex,
     "flocker": _flocker,
     "gcePersistentDisk": _partitioned,
-    "gitRepo": lambda source, path, errors: validate_inner_path(
+    "gitRepo": lambda source, path, errors: validate_relative_path(
         source.get("directory", ""), f"{path}.directory", errors
     ),
     "hostPath": _host_path,

@@ -1,4 +1,4 @@
-"""Warnings about a pod or a pod template: what is allowed but rarely meant, and deprecated fields.
+"""Warnings about deprecated fields and likely mistakes in pods, pod templates, claims and volumes.
 
 The messages are Kubernetes' (pkg/api/pod), because programs look for them.
 """
@@ -49,92 +49,102 @@ SECCOMP_OF_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
 NO_SECCOMP: Final = 'non-functional in v1.27+; use the "seccompProfile" field instead'
 IN_BYTES: Final = ("memory", "ephemeral-storage", "storage")
 NO_SELECTOR: Final = "a null labelSelector results in matching no pod"
-OVERLAPS_CHECKED = 200  # files of one volume: each is compared with all before it
-OVERLAPS_LISTED = 10  # files after which each gets one warning at most
+OVERLAPS_CHECKED = 200  # files per volume that are checked for overlaps, which takes quadratic time
+OVERLAPS_LISTED = 10  # each file after this many gets at most one warning
 
 
 def of_pod(document: Document, old: Document | None) -> list[str]:
-    """Warnings for a new pod only: pods are updated by programs, whose warnings nobody reads."""
+    """Return the warnings for a new pod. Updates get none, because they come from programs that ignore warnings."""
     if old is not None:
         return []
     metadata = document["metadata"]
-    return [*_name(metadata.get("name", ""), "the Pod's hostname"), *_all(metadata, document["spec"], "")]
+    return [
+        *_name_warnings(metadata.get("name", ""), "the Pod's hostname"),
+        *_pod_warnings(metadata, document["spec"], ""),
+    ]
 
 
-def of_template(*place: str, named: bool = True) -> Callable[[Document, Document | None], list[str]]:
-    """Warnings for a kind whose pod template is at `place`; `named`: its pods' names begin with its own."""
+def of_template(*template_path: str, named: bool = True) -> Callable[[Document, Document | None], list[str]]:
+    """Return the `warn` function for a kind with a pod template. `named` means that its name prefixes its pods' names."""
 
     def warn(document: Document, old: Document | None) -> list[str]:
         template: Part = document
-        for part in place:
+        for part in template_path:
             template = template.get(part) or {}
-        found = _name(document["metadata"].get("name", ""), "Pod names and hostnames") if named and old is None else ()
-        return [*found, *_all(template.get("metadata") or {}, template.get("spec") or {}, ".".join(place))]
+        warnings = (
+            _name_warnings(document["metadata"].get("name", ""), "Pod names and hostnames")
+            if named and old is None
+            else ()
+        )
+        return [
+            *warnings,
+            *_pod_warnings(template.get("metadata") or {}, template.get("spec") or {}, ".".join(template_path)),
+        ]
 
     return warn
 
 
 def of_claim(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
-    """Warnings for a PersistentVolumeClaim."""
+    """Return the warnings for a PersistentVolumeClaim."""
     key = "volume.beta.kubernetes.io/storage-class"
-    found = [*_fractions(document.get("spec", {}).get("resources", {}), "spec.resources")]
+    warnings = [*_fractional_bytes(document.get("spec", {}).get("resources", {}), "spec.resources")]
     if key in document["metadata"].get("annotations", ()):
-        where = keyed("metadata.annotations", key)
-        found.insert(0, f'{where}: deprecated since v1.8; use "storageClassName" attribute instead')
-    return found
+        path = keyed("metadata.annotations", key)
+        warnings.insert(0, f'{path}: deprecated since v1.8; use "storageClassName" attribute instead')
+    return warnings
 
 
 def of_volume(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
-    """Warnings for a PersistentVolume."""
+    """Return the warnings for a PersistentVolume."""
     spec = document["spec"]
-    found = [f"spec.{kind}: {VOLUMES[kind]}" for kind in spec.keys() & VOLUMES.keys()]
+    warnings = [f"spec.{kind}: {VOLUMES[kind]}" for kind in spec.keys() & VOLUMES.keys()]
     if spec["persistentVolumeReclaimPolicy"] == "Recycle":
-        found.append(
+        warnings.append(
             "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. "
             "Instead, the recommended approach is to use dynamic provisioning."
         )
-    return found
+    return warnings
 
 
-def _name(name: str, used: str) -> Iterator[str]:
+def _name_warnings(name: str, used_in: str) -> Iterator[str]:
     if formats.dns_label(name) is not None:
-        why = [f"must be no more than {formats.LABEL_MAX} bytes"] if len(name) > formats.LABEL_MAX else []
-        why += ["must not contain dots"] if "." in name else []
+        detail = [f"must be no more than {formats.LABEL_MAX} bytes"] if len(name) > formats.LABEL_MAX else []
+        detail += ["must not contain dots"] if "." in name else []
         yield (
-            f"metadata.name: this is used in {used}, which can result in surprising behavior; a DNS label is recommended: "
-            f"[{' '.join(why)}]"
+            f"metadata.name: this is used in {used_in}, which can result in surprising behavior; a DNS label is recommended: "
+            f"[{' '.join(detail)}]"
         )
 
 
-def _all(metadata: Part, spec: Part, path: str) -> Iterator[str]:
-    annotations, where = metadata.get("annotations") or {}, at(path, "spec")
-    yield from _placement(spec, where)
+def _pod_warnings(metadata: Part, spec: Part, path: str) -> Iterator[str]:
+    annotations, spec_path = metadata.get("annotations") or {}, at(path, "spec")
+    yield from _placement(spec, spec_path)
     for key in ANNOTATIONS.keys() & annotations.keys():
         yield f"{keyed(at(path, 'metadata.annotations'), key)}: {ANNOTATIONS[key]}"
-    yield from _volumes(spec.get("volumes", ()), f"{where}.volumes")
-    yield from _repeated(spec.get("hostAliases", ()), "ip", f"{where}.hostAliases")
-    yield from _repeated(spec.get("imagePullSecrets", ()), "name", f"{where}.imagePullSecrets")
+    yield from _volumes(spec.get("volumes", ()), f"{spec_path}.volumes")
+    yield from _duplicates(spec.get("hostAliases", ()), "ip", f"{spec_path}.hostAliases")
+    yield from _duplicates(spec.get("imagePullSecrets", ()), "name", f"{spec_path}.imagePullSecrets")
     for index, secret in enumerate(spec.get("imagePullSecrets", ())):
         if not secret.get("name"):
-            yield f'{at(f"{where}.imagePullSecrets", index)}.name: invalid empty name ""'
-    yield from _fractions({"overhead": spec.get("overhead", {})}, where)
+            yield f'{at(f"{spec_path}.imagePullSecrets", index)}.name: invalid empty name ""'
+    yield from _fractional_bytes({"overhead": spec.get("overhead", {})}, spec_path)
     if annotations:
         yield from _seccomp(spec, annotations, at(path, "metadata.annotations"))
-    for container, place in _containers(spec, where):
-        yield from _fractions(container.get("resources", {}), f"{place}.resources")
-        yield from _environment(container.get("env", ()), f"{place}.env")
+    for container, container_path in _containers(spec, spec_path):
+        yield from _fractional_bytes(container.get("resources", {}), f"{container_path}.resources")
+        yield from _environment(container.get("env", ()), f"{container_path}.env")
     if "resources" in spec:  # Kubernetes refuses these, but earlier releases ran such pods
         conflicts = ErrorList()
-        validate_pod_level(spec, where, conflicts)
+        validate_pod_level(spec, spec_path, conflicts)
         yield from (f"{cause.field}: {cause.message}" for cause in conflicts.causes)
-    yield from _ports(spec, where)
+    yield from _ports(spec, spec_path)
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
-        yield f"{where}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1"
-    yield from _affinity(spec.get("affinity", {}), f"{where}.affinity")
+        yield f"{spec_path}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1"
+    yield from _affinity(spec.get("affinity", {}), f"{spec_path}.affinity")
     for index, server in enumerate(spec.get("dnsConfig", {}).get("nameservers", ())):
-        yield from _address(server, at(f"{where}.dnsConfig.nameservers", index))
+        yield from _noncanonical_ip(server, at(f"{spec_path}.dnsConfig.nameservers", index))
     for index, alias in enumerate(spec.get("hostAliases", ())):
-        yield from _address(alias.get("ip", ""), f"{at(f'{where}.hostAliases', index)}.ip")
+        yield from _noncanonical_ip(alias.get("ip", ""), f"{at(f'{spec_path}.hostAliases', index)}.ip")
 
 
 def _containers(spec: Part, path: str) -> Iterator[tuple[Part, str]]:
@@ -144,43 +154,43 @@ def _containers(spec: Part, path: str) -> Iterator[tuple[Part, str]]:
 
 
 def _placement(spec: Part, path: str) -> Iterator[str]:
-    """Node labels that have another name now, and constraints that select nothing."""
+    """Warn about deprecated node labels, and about topology spread constraints without a selector."""
     for key in spec.get("nodeSelector", ()):
         if key in NODE_LABELS:
             yield f"{keyed(f'{path}.nodeSelector', key)}: {NODE_LABELS[key]}"
-    affinity, where = spec.get("affinity", {}).get("nodeAffinity", {}), f"{path}.affinity.nodeAffinity"
+    affinity, affinity_path = spec.get("affinity", {}).get("nodeAffinity", {}), f"{path}.affinity.nodeAffinity"
     required, preferred = (f"{kind}DuringSchedulingIgnoredDuringExecution" for kind in ("required", "preferred"))
     terms = [
-        (term, at(f"{where}.{required}.nodeSelectorTerms", index))
+        (term, at(f"{affinity_path}.{required}.nodeSelectorTerms", index))
         for index, term in enumerate(affinity.get(required, {}).get("nodeSelectorTerms") or ())
     ]
     terms += [
-        (one.get("preference", {}), f"{at(f'{where}.{preferred}', index)}.preference")
-        for index, one in enumerate(affinity.get(preferred, ()))
+        (term.get("preference", {}), f"{at(f'{affinity_path}.{preferred}', index)}.preference")
+        for index, term in enumerate(affinity.get(preferred, ()))
     ]
-    for term, place in terms:
+    for term, term_path in terms:
         for index, expression in enumerate(term.get("matchExpressions", ())):
             if (key := expression.get("key")) in NODE_LABELS:
-                yield f"{at(f'{place}.matchExpressions', index)}.key: {key} is {NODE_LABELS[key]}"
+                yield f"{at(f'{term_path}.matchExpressions', index)}.key: {key} is {NODE_LABELS[key]}"
     for index, constraint in enumerate(spec.get("topologySpreadConstraints", ())):
-        place, key = at(f"{path}.topologySpreadConstraints", index), constraint.get("topologyKey")
+        term_path, key = at(f"{path}.topologySpreadConstraints", index), constraint.get("topologyKey")
         if key in NODE_LABELS:
-            yield f"{place}.topologyKey: {key} is {NODE_LABELS[key]}"
+            yield f"{term_path}.topologyKey: {key} is {NODE_LABELS[key]}"
         if "labelSelector" not in constraint:
-            yield f"{place}.labelSelector: {NO_SELECTOR}"
+            yield f"{term_path}.labelSelector: {NO_SELECTOR}"
 
 
 def _affinity(affinity: Part, path: str) -> Iterator[str]:
     for kind in ("podAffinity", "podAntiAffinity"):
-        for when, below in (("required", ""), ("preferred", "podAffinityTerm")):
+        for when, term_field in (("required", ""), ("preferred", "podAffinityTerm")):
             name = f"{when}DuringSchedulingIgnoredDuringExecution"
             for index, term in enumerate(affinity.get(kind, {}).get(name, ())):
-                if "labelSelector" not in (term.get(below, {}) if below else term):
-                    place = at(f"{path}.{kind}.{name}", index)
-                    yield f"{at(place, below) if below else place}.labelSelector: {NO_SELECTOR}"
+                if "labelSelector" not in (term.get(term_field, {}) if term_field else term):
+                    term_path = at(f"{path}.{kind}.{name}", index)
+                    yield f"{at(term_path, term_field) if term_field else term_path}.labelSelector: {NO_SELECTOR}"
 
 
-def _repeated(members: Any, key: str, path: str) -> Iterator[str]:
+def _duplicates(members: Any, key: str, path: str) -> Iterator[str]:
     seen = set()
     for index, member in enumerate(members):
         value = member.get(key, "")
@@ -189,8 +199,8 @@ def _repeated(members: Any, key: str, path: str) -> Iterator[str]:
         seen.add(value)
 
 
-def _fractions(amounts: Part, path: str) -> Iterator[str]:
-    """Fractional bytes: `memory: 128m` is about an eighth of a byte, where 128Mi was meant."""
+def _fractional_bytes(amounts: Part, path: str) -> Iterator[str]:
+    """Warn about fractional bytes: `memory: 128m` is about an eighth of a byte, and probably means 128Mi."""
     for kind in ("limits", "requests", "overhead"):
         for name in IN_BYTES:
             value = str((amounts.get(kind) or {}).get(name, "0"))
@@ -210,12 +220,12 @@ def _seccomp(spec: Part, annotations: Part, path: str) -> Iterator[str]:
 
 
 def _environment(variables: Any, path: str) -> Iterator[str]:
-    """Variables that are defined twice, except those that extend their earlier value."""
+    """Warn about duplicate variables, except those that extend their earlier value."""
     seen = set()
     for index, variable in enumerate(variables):
         name, value = variable.get("name", ""), variable.get("value", "")
-        itself = f"$({name})"
-        if name in seen and ("valueFrom" in variable or value == itself or itself not in value):
+        self_reference = f"$({name})"
+        if name in seen and ("valueFrom" in variable or value == self_reference or self_reference not in value):
             hidden = f'hides previous definition of "{name}"'
             yield f"{at(path, index)}: {hidden}, which may be dropped when using apply"
         seen.add(name)
@@ -224,27 +234,31 @@ def _environment(variables: Any, path: str) -> Iterator[str]:
 def _ports(spec: Part, path: str) -> Iterator[str]:
     numbers: dict[tuple[Any, Any], list[tuple[str, str, int]]] = {}
     names: dict[str, str] = {}
-    twice = []
-    for container, place in _containers(spec, path):
+    duplicate_names = []
+    for container, container_path in _containers(spec, path):
         for index, port in enumerate(container.get("ports", ())):
-            where, address, on_host = at(f"{place}.ports", index), port.get("hostIP", ""), port.get("hostPort", 0)
+            port_path, address, host_port = (
+                at(f"{container_path}.ports", index),
+                port.get("hostIP", ""),
+                port.get("hostPort", 0),
+            )
             number, protocol, name = port.get("containerPort", 0), port.get("protocol", "TCP"), port.get("name", "")
-            if address and not on_host:
-                shown = f"Name:{name} HostPort:0 ContainerPort:{number} Protocol:{protocol} HostIP:{address}"
-                yield f"{where}: hostIP set without hostPort: {{{shown}}}"
-            same = numbers.setdefault((number, protocol), [])
-            for other, its_address, its_port in same:
-                if (address, on_host) == (its_address, its_port):
-                    yield f"{where}: duplicate port definition with {other}"
-                elif not on_host or not its_port:
-                    yield f"{where}: overlapping port definition with {other}"
-                elif on_host == its_port and not (address and its_address):
-                    yield f"{where}: dangerously ambiguous port definition with {other}"
-            same.append((where, address, on_host))
-            if name and (first := names.setdefault(name, where)) != where:
+            if address and not host_port:
+                description = f"Name:{name} HostPort:0 ContainerPort:{number} Protocol:{protocol} HostIP:{address}"
+                yield f"{port_path}: hostIP set without hostPort: {{{description}}}"
+            same_number = numbers.setdefault((number, protocol), [])
+            for other, other_address, other_port in same_number:
+                if (address, host_port) == (other_address, other_port):
+                    yield f"{port_path}: duplicate port definition with {other}"
+                elif not host_port or not other_port:
+                    yield f"{port_path}: overlapping port definition with {other}"
+                elif host_port == other_port and not (address and other_address):
+                    yield f"{port_path}: dangerously ambiguous port definition with {other}"
+            same_number.append((port_path, address, host_port))
+            if name and (first := names.setdefault(name, port_path)) != port_path:
                 chosen = f"services and probes that select ports by name will use {first}"
-                twice.append(f'{where}: duplicate port name "{name}" with {first}, {chosen}')
-    yield from twice
+                duplicate_names.append(f'{port_path}: duplicate port name "{name}" with {first}, {chosen}')
+    yield from duplicate_names
 
 
 def _volumes(volumes: Any, path: str) -> Iterator[str]:
@@ -252,7 +266,7 @@ def _volumes(volumes: Any, path: str) -> Iterator[str]:
         for kind in volume.keys() & VOLUMES.keys():
             yield f"{at(path, index)}.{kind}: {VOLUMES[kind]}"
         claim = volume.get("ephemeral", {}).get("volumeClaimTemplate", {}).get("spec", {})
-        yield from _fractions(
+        yield from _fractional_bytes(
             claim.get("resources", {}), f"{at(path, index)}.ephemeral.volumeClaimTemplate.spec.resources"
         )
     for volume in volumes:
@@ -274,7 +288,7 @@ def _paths(source: Part, title: str) -> list[tuple[str, str]]:
 
 
 def _projected(source: Part) -> list[tuple[str, str]]:
-    """The files that one source of a projected volume names, and what it is."""
+    """Return the file paths of a projected source, each with a description of the source."""
     for kind, title in (("configMap", "ConfigMap"), ("secret", "Secret")):
         if kind in source:
             return _paths(source[kind], f'{title} "{source[kind].get("name", "")}"')
@@ -289,21 +303,21 @@ def _projected(source: Part) -> list[tuple[str, str]]:
 
 
 def _overlaps(paths: list[tuple[str, str]], volume: str) -> Iterator[str]:
-    """Files of one volume at the same path, or one below another."""
+    """Warn if a file's path equals another in the same volume, or is nested inside it."""
 
-    def shown(path: str, source: str) -> str:
+    def describe(path: str, source: str) -> str:
         return f'"{path}" ({source})' if source else f'"{path}"'
 
     for index, (path, source) in enumerate(paths[:OVERLAPS_CHECKED]):
-        for other, its_source in paths[:index]:
+        for other, other_source in paths[:index]:
             if path and other and (f"{other}/".startswith(f"{path}/") or f"{path}/".startswith(f"{other}/")):
-                yield f"{volume}: overlapping paths: {shown(path, source)} with {shown(other, its_source)}"
+                yield f"{volume}: overlapping paths: {describe(path, source)} with {describe(other, other_source)}"
                 if index > OVERLAPS_LISTED:
                     break
 
 
-def _address(value: str, path: str) -> Iterator[str]:
-    """IPv6 addresses that are not written as RFC 5952 has it."""
+def _noncanonical_ip(value: str, path: str) -> Iterator[str]:
+    """Warn about an IPv6 address that is IPv4-mapped or not in RFC 5952's canonical form."""
     if ":" not in value:
         return
     try:
@@ -311,7 +325,7 @@ def _address(value: str, path: str) -> Iterator[str]:
     except ValueError:
         return
     if address.ipv4_mapped is not None:
-        why = "will be considered invalid in a future Kubernetes release"
-        yield f'{path}: non-standard IP address "{value}" {why}: use "{address.ipv4_mapped}"'
+        detail = "will be considered invalid in a future Kubernetes release"
+        yield f'{path}: non-standard IP address "{value}" {detail}: use "{address.ipv4_mapped}"'
     elif str(address) != value:
         yield f'{path}: IPv6 address "{value}" should be in RFC 5952 canonical format ("{address}")'
