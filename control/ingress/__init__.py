@@ -1,12 +1,17 @@
-"""Translates Ingresses and the Gateway API's objects into the ports, hosts and routes of every node's proxy.
+"""Translates Ingresses and Gateway API objects into the ports, hosts and routes of every node's proxy.
 
-    views         the objects as they are read here           ingressclass   which Ingresses are served here
-    nginx         ingress-nginx's annotations and settings    ingresses      an Ingress as rules, and all of them as tables
-    rules         the order of the rules for a request        translations   the cached translation of each Ingress
-    migration     `steer ingress check`
-    claims        what an object asks of a shared host        ownership      which namespace gets it; `ledger` stores that
-    reach         the backends that a namespace may use       assembly       all translations as tables and ports
+    ingressclass   decides which Ingresses this controller serves
+    ingresses      translates each Ingress into rules, and joins them into route tables
+    translations   caches the translation of each Ingress
+    nginx          ingress-nginx's annotations and settings
+    gateway        the Gateway API
+    rules          orders the rules that match the same request
+    claims         describes what an object requests on a shared host
+    ownership      decides which namespace gets a claim; `ledger` stores the decisions
+    reach          limits the backends that a namespace may use
+    assembly       combines all translations into tables and ports
+    acme           obtains certificates
+    differences    the checks behind `steer ingress check`
 
-All of it but `ledger`, `translations` and the command is pure.
-`control.ingress.controller` watches the objects, updates the nodes and writes the objects' status.
+Translation is pure. `control.ingress.controller` watches the objects, updates the nodes and writes the objects' status.
 """

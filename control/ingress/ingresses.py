@@ -1,11 +1,9 @@
 """Translates Ingresses into proxy ports and route tables.
 
-Each Ingress is translated by itself (`translate`), which needs nothing but the Ingress, so that a change costs one
-translation however many there are; `join` puts them together. `control.ingress.nginx.paths` says how paths match. A
-wildcard host stands for one label.
+Each Ingress is translated separately (`translate`), so a change does not retranslate the others. `join` combines the
+results. `control.ingress.nginx.paths` describes path matching. A wildcard host matches exactly one label.
 
-Where a host has a certificate, its plain requests are sent on to HTTPS (except for those of ACME's challenges), as
-ingress-nginx does.
+As in ingress-nginx, HTTP requests for a host with a certificate are redirected to HTTPS, except for ACME challenges.
 """
 
 from __future__ import annotations
@@ -26,7 +24,7 @@ from control.ingress.nginx.annotations import Settings, settings_of
 from control.ingress.nginx.canaries import Canary
 from control.ingress.nginx.globalsettings import DEFAULT_SETTINGS, GlobalSettings
 from control.ingress.nginx.values import REFUSED
-from control.ingress.rules import ALL, FIRST, LAST, TIE_BREAKERS, USUAL, Rule, covering, rank, with_header
+from control.ingress.rules import ALL, FIRST, LAST, NORMAL, TIE_BREAKERS, Rule, covering, rank, with_header
 from steersman.types.ingress import HTTPIngressPath, Ingress
 from steersman.types.proxy import (
     Backend,
@@ -43,20 +41,21 @@ from steersman.types.proxy import (
 
 HTTP, HTTPS = "http-80", "https-443"  # the tables of the two ports
 HTTP_PORT, HTTPS_PORT = 80, 443
-PORTS: Final = {HTTP_PORT: "http", HTTPS_PORT: "tls"}  # what they carry
+PORTS: Final = {HTTP_PORT: "http", HTTPS_PORT: "tls"}  # the protocol of each port
 ROUTE_LIMIT: Final = 20_000  # of one Ingress
 NO_HOSTS: Final = frozenset[str]()
 NEVER, WITH_CERTIFICATE, ALWAYS = range(3)  # when plain requests are redirected to HTTPS
 FORWARDED_AS_PLAIN: Final = TextMatch(name="x-forwarded-proto", value="http")
-PLAIN, UNNAMED = "plain", "unnamed"  # chains: without TLS; of clients that name no server, or one without a certificate
+# Filter chain names. PLAIN has no TLS. UNNAMED serves clients that send no SNI name, or a name without a certificate.
+PLAIN, UNNAMED = "plain", "unnamed"
 
 
 @dataclass(frozen=True)
 class IngressRoute:
-    """A rule of an Ingress, and what it becomes on the two ports.
+    """A rule of an Ingress, with its variants for the HTTP and HTTPS ports.
 
     Attributes:
-        upgrade: when plain requests are redirected to HTTPS.
+        upgrade: when HTTP requests are redirected to HTTPS.
         hsts: the value of Strict-Transport-Security.
     """
 
@@ -80,7 +79,7 @@ class IngressRoute:
 
     @cached_property
     def upgraded(self) -> tuple[Rule, ...]:
-        """The rules on the HTTP port if it redirects. A load balancer may say that it has terminated TLS."""
+        """The HTTP port's rules when it redirects to HTTPS. Requests whose TLS a load balancer terminated are exempt."""
         route, clients = self.rule.route, self.cluster.clients
         location = "https://${best_host}${request_uri}" if clients.forwarded_headers else ""
         redirect = Redirect(scheme="https", code=self.cluster.redirect_code, location=location)
@@ -92,13 +91,13 @@ class IngressRoute:
 
 @dataclass(frozen=True, slots=True)
 class TranslatedIngress:
-    """What one Ingress asks for.
+    """The translation of one Ingress.
 
     Attributes:
         certificates: domain and Secret ("namespace/name", or "" for the proxy's own certificate).
-        passed: domains whose TLS connections go to the backend as they are.
-        problems: what of it is not served, and why.
-        claims: for all of its routes, certificates and passed domains.
+        passed: the TLS passthrough domains and their backends.
+        problems: a message for each part that is not served.
+        claims: the claims for its routes, certificates and passthrough domains.
         regex_hosts: the hosts on which it has regular expressions.
         plain_hosts: its other hosts.
     """
@@ -116,9 +115,10 @@ class TranslatedIngress:
 def translate(
     ingress: Ingress, cluster: GlobalSettings = DEFAULT_SETTINGS, regex_hosts: Collection[str] = ()
 ) -> TranslatedIngress:
-    """What an Ingress asks for. Never raises for what a user wrote: that is reported as a problem.
+    """Translate an Ingress. Invalid input is reported in `problems`, and never raises.
 
-    On `regex_hosts` its namespace has regular expressions, so its own paths are such too.
+    `regex_hosts` are the hosts on which its namespace uses regular expressions. Its paths there are treated as regular
+    expressions too.
     """
     settings = settings_of(ingress, cluster)
     if problem := _too_many_routes(ingress):
@@ -126,17 +126,19 @@ def translate(
     builder = _RouteBuilder(ingress, settings, cluster)
     routes = tuple(builder.routes(regex_hosts))
     hosts = tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
-    for_all = next((entry for entry in ingress.spec.tls if not entry.hosts), None)  # later ones would never apply
+    default_tls = next((entry for entry in ingress.spec.tls if not entry.hosts), None)  # later ones would never apply
     certificates = tuple(
         (host, f"{ingress.namespace}/{entry.secret_name}" if entry.secret_name else "")
         for entry in ingress.spec.tls
-        if entry.hosts or entry is for_all
+        if entry.hosts or entry is default_tls
         for host in entry.hosts or hosts
     )
     passed: tuple[tuple[str, Backend], ...] = ()
     if settings.ssl_passthrough:
-        first = {one.rule.domain: one.rule.route.backends for one in reversed(routes)}
-        passed = tuple((domain, backends[0]) for domain, backends in first.items() if domain != ALL and backends)
+        first_backends = {route.rule.domain: route.rule.route.backends for route in reversed(routes)}
+        passed = tuple(
+            (domain, backends[0]) for domain, backends in first_backends.items() if domain != ALL and backends
+        )
     source = Source(ingress)
     claims = (
         *(route.rule.claim for route in routes if route.rule.claim is not None),
@@ -144,12 +146,12 @@ def translate(
         *(Claim(source, PASSTHROUGH, (HTTPS,), entry[0], entry) for entry in passed),
     )
     problems = tuple(dict.fromkeys(builder.problems))
-    own, plain = builder.regex_hosts, frozenset(hosts) - builder.regex_hosts
-    return TranslatedIngress(routes, certificates, passed, settings.canary, problems, claims, own, plain)
+    own_regex_hosts, plain = builder.regex_hosts, frozenset(hosts) - builder.regex_hosts
+    return TranslatedIngress(routes, certificates, passed, settings.canary, problems, claims, own_regex_hosts, plain)
 
 
 def regex_hosts(translated: Iterable[tuple[Ingress, TranslatedIngress]]) -> dict[str, set[str]]:
-    """The hosts on which each namespace has regular expressions. Another namespace's paths are not affected."""
+    """Return the hosts on which each namespace has regular expressions. Another namespace's paths are not affected."""
     by_namespace: dict[str, set[str]] = {}
     for ingress, translation in translated:
         if translation.regex_hosts:
@@ -158,13 +160,13 @@ def regex_hosts(translated: Iterable[tuple[Ingress, TranslatedIngress]]) -> dict
 
 
 def translate_all(served: Sequence[Ingress], cluster: GlobalSettings = DEFAULT_SETTINGS) -> list[TranslatedIngress]:
-    """The translations of Ingresses that are served together. The controller caches them in `translations`."""
+    """Translate Ingresses that are served together. The controller caches these results in `translations`."""
     hosts = regex_hosts((ingress, translate(ingress, cluster)) for ingress in served)
     return [translate(ingress, cluster, hosts.get(ingress.namespace, ())) for ingress in served]
 
 
 def size_problem(ingress: Ingress, settings: Settings) -> str:
-    """Why an Ingress is too large to be served in full; "": it is not."""
+    """Return why an Ingress is too large to be served in full, or ""."""
     expressions = Expressions()
     for rule in ingress.spec.rules if settings.regex or settings.rewrite_target else ():
         for path in rule.http.paths if rule.http is not None else ():
@@ -187,7 +189,7 @@ def _too_many_routes(ingress: Ingress) -> str:
 
 
 class _RouteBuilder:
-    """Makes an Ingress' routes and puts them into their domains, in the order in which they come."""
+    """Builds the routes of one Ingress, and ranks them within their domains."""
 
     def __init__(self, ingress: Ingress, settings: Settings, cluster: GlobalSettings) -> None:
         self.problems = list(settings.problems)
@@ -209,24 +211,25 @@ class _RouteBuilder:
                 yield from self._path_routes(domain, path, domain in regex_hosts or domain in self.regex_hosts)
             if settings.app_root is not None:
                 home = RequestMatch(path=PathMatch(value="/", kind="exact"))
-                yield self._place(domain, Route(name=name, match=home, redirect=settings.app_root), "/", FIRST)
-            if other := _other_name(rule.host) if settings.from_to_www_redirect else "":
+                yield self._ranked_route(domain, Route(name=name, match=home, redirect=settings.app_root), "/", FIRST)
+            if alias := _www_alias(rule.host) if settings.from_to_www_redirect else "":
                 redirect = Redirect(host=rule.host, code=self._cluster.redirect_code)
-                yield self._place(other, Route(name=name, redirect=redirect), "/", LAST)
+                yield self._ranked_route(alias, Route(name=name, redirect=redirect), "/", LAST)
         if spec.default_backend is not None:
             route = self._route(RequestMatch(), HTTPIngressPath(path="/", backend=spec.default_backend))
             for domain in dict.fromkeys([rule.host or ALL for rule in spec.rules] or [ALL]):
-                yield self._place(domain, route, "/", LAST)
+                yield self._ranked_route(domain, route, "/", LAST)
 
     def _path_routes(self, domain: str, path: HTTPIngressPath, host_has_regex: bool) -> Iterator[IngressRoute]:
-        """A path that is a regular expression only because of its host keeps its plain route too.
+        """Yield a path's routes. If only its host makes it a regular expression, it keeps its literal route too.
 
-        The wider route may conflict with another namespace, and its refusal must not end what is being served.
+        The broader regex route may be refused because it conflicts with another namespace. The literal route then
+        continues to serve.
         """
         text, is_regex = path.path or "/", _is_regex(path, self._settings)
         if not is_regex:
             if not re.search(r"[?#]", text) or path.path_type == "Exact":
-                yield self._place(domain, self._route(paths.literal(text, path.path_type), path), text)
+                yield self._ranked_route(domain, self._route(paths.literal(text, path.path_type), path), text)
             elif not host_has_regex:
                 self.problems.append(f"path {text!r} is ignored: a prefix cannot contain ? or #")
             if not host_has_regex or (text == "/" and path.path_type != "Exact"):
@@ -237,7 +240,7 @@ class _RouteBuilder:
             if is_regex:
                 self.problems.append(f"path {text!r} is ignored: {error}")
             return
-        yield self._place(domain, self._route(match, path), text, length=len(text))
+        yield self._ranked_route(domain, self._route(match, path), text, length=len(text))
 
     def _route(self, match: RequestMatch, path: HTTPIngressPath) -> Route:
         settings, text = self._settings, path.path or "/"
@@ -265,15 +268,15 @@ class _RouteBuilder:
         target = changed(settings.backend, service=f"{self._ingress.namespace}/{service.name}", port=str(service.port))
         return changed(route, backends=(target,))
 
-    def _place(
-        self, domain: str, route: Route, path: str, tier: int = USUAL, *, length: int | None = None
+    def _ranked_route(
+        self, domain: str, route: Route, path: str, tier: int = NORMAL, *, length: int | None = None
     ) -> IngressRoute:
         settings, ingress = self._settings, self._ingress
-        place = rank(route.match, ingress.metadata.creation_timestamp, ingress.key, self._count, tier, length)
+        rule_rank = rank(route.match, ingress.metadata.creation_timestamp, ingress.key, self._count, tier, length)
         self._count += 1
         kind = ROUTE if settings.canary is None else CANARY
-        claim = Claim(self._source, kind, (HTTP, HTTPS), domain, match=route.match, precedence=place[:TIE_BREAKERS])
-        if domain.startswith("*."):  # Envoy's wildcards stand for any number of labels, an Ingress' for one
+        claim = Claim(self._source, kind, (HTTP, HTTPS), domain, match=route.match, precedence=rule_rank[:TIE_BREAKERS])
+        if domain.startswith("*."):  # Envoy's wildcard matches any number of labels, but an Ingress wildcard only one
             label = TextMatch(name=":authority", value=rf"(?i)[^.]+{re.escape(domain[1:])}(:\d+)?", kind="regex")
             route = changed(route, match=changed(route.match, headers=(*route.match.headers, label)))
         route = changed(route, uid=ingress.uid)
@@ -281,38 +284,38 @@ class _RouteBuilder:
             upgrade = NEVER
         else:
             upgrade = ALWAYS if settings.force_ssl_redirect else WITH_CERTIFICATE if settings.ssl_redirect else NEVER
-        return IngressRoute(Rule(domain, route, place, ingress, claim), upgrade, self._hsts, self._cluster)
+        return IngressRoute(Rule(domain, route, rule_rank, ingress, claim), upgrade, self._hsts, self._cluster)
 
 
 def _is_regex(path: HTTPIngressPath, settings: Settings) -> bool:
     return settings.regex or settings.rewrite_target not in ("", path.path or "/")
 
 
-def _other_name(host: str) -> str:
-    """With www. where it had none, and without where it had."""
+def _www_alias(host: str) -> str:
+    """Add or remove a host's "www." prefix. Return "" for an empty or wildcard host."""
     if not host or host.startswith("*"):
         return ""
     return host.removeprefix("www.") if host.startswith("www.") else f"www.{host}"
 
 
-# --- all of them ----------------------------------------------------------------------------------------------------
+# --- joining the translations ---
 
 
 def join(
-    everything: Sequence[TranslatedIngress], default_certificate: str = ""
+    translations: Sequence[TranslatedIngress], default_certificate: str = ""
 ) -> tuple[dict[str, list[Rule]], tuple[Port, ...]]:
-    """The rules of both tables, and the two ports; nothing without any Ingress. The older Ingresses come first."""
-    if not everything:
+    """Combine translations, given oldest first, into the HTTP and HTTPS tables and ports. No Ingress means no ports."""
+    if not translations:
         return {}, ()
     certificates: dict[str, str] = {}
     passed: dict[str, Backend] = {}
-    for one in everything:
-        for domain, secret in one.certificates:
+    for translation in translations:
+        for domain, secret in translation.certificates:
             certificates.setdefault(domain, secret)
-        for domain, backend in one.passed:
+        for domain, backend in translation.passed:
             passed.setdefault(domain, backend)
     secure = certificates.keys() | passed.keys()
-    routes = _with_canaries(everything)
+    routes = _with_canaries(translations)
     plain = [rule for route in routes for rule in (route.upgraded if _is_upgraded(route, secure) else (route.rule,))]
     tables = {HTTP: plain, HTTPS: [route.secure for route in routes]}
     if default_certificate:
@@ -332,7 +335,7 @@ def _is_upgraded(route: IngressRoute, secure: Collection[str]) -> bool:
 
 
 def _chains(certificates: Mapping[str, str], passed: Mapping[str, Backend]) -> Iterator[Chain]:
-    """A chain for each name, so that one that comes or goes leaves the connections of the others alone."""
+    """Yield one filter chain per server name, so that adding or removing a name does not close other connections."""
     for domain, secret in certificates.items():
         if domain not in passed and domain != ALL:
             yield Chain(
@@ -340,23 +343,23 @@ def _chains(certificates: Mapping[str, str], passed: Mapping[str, Backend]) -> I
             )
     for domain, backend in passed.items():
         yield Chain(name=domain, server_names=(domain,), backends=(backend,))
-    usual = certificates.get(ALL)
-    yield Chain(name=UNNAMED, tls=True, certificates=(usual,) if usual else (), table=HTTPS)
+    default_secret = certificates.get(ALL)
+    yield Chain(name=UNNAMED, tls=True, certificates=(default_secret,) if default_secret else (), table=HTTPS)
 
 
-def _with_canaries(everything: Sequence[TranslatedIngress]) -> list[IngressRoute]:
-    """The routes of all Ingresses, where those of canaries take their part of others' requests."""
-    routes = [route for ingress in everything if ingress.canary is None for route in ingress.routes]
+def _with_canaries(translations: Sequence[TranslatedIngress]) -> list[IngressRoute]:
+    """Return all primary routes, with traffic split off to the canary that has the same domain and match."""
+    routes = [route for ingress in translations if ingress.canary is None for route in ingress.routes]
     by_match = {
         (route.rule.domain, route.rule.route.match): (ingress.canary, route.rule.route)
-        for ingress in reversed(everything)
+        for ingress in reversed(translations)
         if ingress.canary is not None
         for route in ingress.routes
     }
     if not by_match:
         return routes
-    shared = []
+    result = []
     for route in routes:
         canary = by_match.get((route.rule.domain, route.rule.route.match))
-        shared += [replace(route, rule=rule) for rule in canaries.split(route.rule, *canary)] if canary else [route]
-    return shared
+        result += [replace(route, rule=rule) for rule in canaries.split(route.rule, *canary)] if canary else [route]
+    return result

@@ -10,8 +10,10 @@ from steersman.types.proxy import Chain, Port
 
 
 def merged(ports: Iterable[Port]) -> tuple[Port, ...]:
-    """One port of each number. Of two chains for the same names the first wins, except that one with a certificate wins
-    over one without.
+    """Merge the ports that have the same number and protocol.
+
+    Among chains with the same server names, the first wins, unless it terminates TLS without a certificate and a later
+    chain has one.
     """
     first: dict[tuple[int, str], Port] = {}
     chains: dict[tuple[int, str], dict[tuple[str, ...], Chain]] = {}
@@ -19,7 +21,7 @@ def merged(ports: Iterable[Port]) -> tuple[Port, ...]:
         first.setdefault((port.number, port.protocol), port)
         by_names = chains.setdefault((port.number, port.protocol), {})
         for chain in port.chains:
-            other = by_names.get(chain.server_names)
-            if other is None or (chain.certificates and not other.certificates and other.tls):
+            existing = by_names.get(chain.server_names)
+            if existing is None or (chain.certificates and not existing.certificates and existing.tls):
                 by_names[chain.server_names] = chain
-    return tuple(replace(first[place], chains=tuple(chains[place].values())) for place in sorted(chains))
+    return tuple(replace(first[key], chains=tuple(chains[key].values())) for key in sorted(chains))

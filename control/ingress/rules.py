@@ -1,10 +1,9 @@
 """Orders routing rules by precedence, for requests that several objects match.
 
-A domain's routes are tried in order: those that are for the domain itself, then those of wildcards that cover it, then
-those for all domains. Among the rules of one domain the more exact one comes first, as the Gateway API has it (and
-Ingress, which asks for less):
-an exact path, then the longest; then one that asks for a method, for more headers, for more parameters; then the older object's.
-Whatever comes after a route that matches everything is left out.
+A domain's own routes are tried first, then those of wildcards that cover it, then those for all domains. Within a
+domain, precedence follows the Gateway API, which also satisfies the Ingress specification: an exact path, the longest
+path, a method match, more header matches, more query matches, and finally the older object. Routes after one that
+matches every request are dropped.
 """
 
 from __future__ import annotations
@@ -21,20 +20,20 @@ from steersman.types.proxy import Backend, RequestMatch, Route, TextMatch
 
 ALL: Final = "*"
 EVERYTHING: Final = RequestMatch()
-FIRST, USUAL, LAST = 0, 1, 2  # tiers: what must come first, ordinary rules, default backends
-HEADERS: Final = 4  # where a rank has the number of headers
-TIE_BREAKERS: Final = 6  # where a rank has the object's age and name, and the rule's place in the object
+FIRST, NORMAL, LAST = 0, 1, 2  # tiers: overriding rules, ordinary rules, default backends
+HEADERS: Final = 4  # the index of the header count in a Rank
+TIE_BREAKERS: Final = 6  # the index at which a Rank's tie-breakers start: creation time, object key, rule index
 
 Rank = tuple[int | str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A route for a domain ("a.example", "*.example", "*"), and its place among the domain's others.
+    """A route for a domain ("a.example", "*.example", "*"), and its precedence within that domain.
 
     Attributes:
         owner: the object that it comes from.
-        claim: what it asks of a host that namespaces share. A rule of the mesh has no claim.
+        claim: its claim on a host that namespaces share. Mesh rules have no claim.
     """
 
     domain: str
@@ -44,12 +43,16 @@ class Rule:
     claim: Claim | None = field(default=None, compare=False)
 
 
-Inherits = Callable[[str, Rule], bool]  # whether a domain's requests go on to a rule of a domain that covers it
+Inherits = Callable[[str, Rule], bool]  # whether a domain inherits a rule from a wildcard that covers it
 
 
-def rank(match: RequestMatch, created: str, key: str, index: int, tier: int = USUAL, length: int | None = None) -> Rank:
-    """Smaller comes first. `created`, `key` and `index` are the object's and the rule's place in it; `length` is the
-    path's, if not its own.
+def rank(
+    match: RequestMatch, created: str, key: str, index: int, tier: int = NORMAL, length: int | None = None
+) -> Rank:
+    """Return a rule's sort key. Lower ranks are tried first.
+
+    `created` and `key` belong to the rule's object, and `index` is the rule's position in it. `length` overrides the
+    path's length.
     """
     path = match.path
     if length is None:
@@ -68,14 +71,14 @@ def rank(match: RequestMatch, created: str, key: str, index: int, tier: int = US
 
 
 def with_header(rule: Rule, route: Route, header: TextMatch, urgency: int) -> Rule:
-    """A rule that sends those of a rule's requests that have a header to `route`. Higher `urgency` is tried first."""
+    """Derive a rule that also requires `header`, and uses `route`. A higher `urgency` is tried first."""
     match = changed(rule.route.match, headers=(*rule.route.match.headers, header))
-    place = (*rule.rank[:HEADERS], int(rule.rank[HEADERS]) - urgency, *rule.rank[HEADERS + 1 :])
-    return replace(rule, route=changed(route, match=match), rank=place)
+    new_rank = (*rule.rank[:HEADERS], int(rule.rank[HEADERS]) - urgency, *rule.rank[HEADERS + 1 :])
+    return replace(rule, route=changed(route, match=match), rank=new_rank)
 
 
 def covering(domain: str) -> Iterator[str]:
-    """The domain and all wildcards that cover it, the nearest first.
+    """Yield the domain and all wildcards that cover it, most specific first.
 
     >>> list(covering("a.b.example"))
     ['a.b.example', '*.b.example', '*.example', '*']
@@ -92,39 +95,41 @@ def covering(domain: str) -> Iterator[str]:
 def table(
     rules: Iterable[Rule], inherits: Inherits = lambda _domain, _rule: True, reserved: Iterable[str] = ()
 ) -> dict[str, tuple[Route, ...]]:
-    """The routes of each domain, and of the `reserved` ones, in the order in which they are tried."""
-    own: dict[str, list[Rule]] = {domain: [] for domain in reserved}
+    """Return each domain's routes in matching order. The `reserved` domains get an entry even without rules."""
+    by_domain: dict[str, list[Rule]] = {domain: [] for domain in reserved}
     for rule in rules:
-        own.setdefault(rule.domain, []).append(rule)
-    for held in own.values():
-        if len(held) > 1:
-            held.sort(key=lambda rule: rule.rank)
-    wildcards = any(domain.startswith("*") for domain in own)
+        by_domain.setdefault(rule.domain, []).append(rule)
+    for domain_rules in by_domain.values():
+        if len(domain_rules) > 1:
+            domain_rules.sort(key=lambda rule: rule.rank)
+    has_wildcards = any(domain.startswith("*") for domain in by_domain)
     return {  # most hosts have one rule and nothing to inherit, and this runs for all hosts at every change
-        domain: (held[0].route,) if len(held) == 1 and not wildcards else tuple(_routes_in_order(domain, own, inherits))
-        for domain, held in own.items()
+        domain: (domain_rules[0].route,)
+        if len(domain_rules) == 1 and not has_wildcards
+        else tuple(_routes_in_order(domain, by_domain, inherits))
+        for domain, domain_rules in by_domain.items()
     }
 
 
-def _routes_in_order(domain: str, own: Mapping[str, list[Rule]], inherits: Inherits) -> Iterator[Route]:
-    """A domain's routes: default backends after the rules of all that cover it."""
-    last: list[Rule] = []
+def _routes_in_order(domain: str, by_domain: Mapping[str, list[Rule]], inherits: Inherits) -> Iterator[Route]:
+    """Yield a domain's own and inherited routes, followed by at most one default backend."""
+    default_backends: list[Rule] = []
     for name in covering(domain):
-        for rule in own.get(name, ()):
+        for rule in by_domain.get(name, ()):
             if name != domain and not inherits(domain, rule):
                 continue
             if rule.rank[0] == LAST:
-                last.append(rule)
+                default_backends.append(rule)
                 continue
             yield rule.route
             if rule.route.match == EVERYTHING:
                 return
-    for rule in last[:1]:
+    for rule in default_backends[:1]:
         yield rule.route
 
 
 def named_by_route(route: Route) -> Iterator[tuple[str, str]]:
-    """The Secrets and ConfigMaps that a proxy needs for a route, by kind and "namespace/name"."""
+    """Yield the kind and "namespace/name" of each Secret and ConfigMap that a proxy needs for a route."""
     if route.basic_auth is not None:
         yield "Secret", route.basic_auth.secret
     if route.external_auth is not None:
@@ -136,7 +141,7 @@ def named_by_route(route: Route) -> Iterator[tuple[str, str]]:
 
 
 def named_by(backend: Backend) -> Iterator[tuple[str, str]]:
-    """Those that it needs to speak to a backend."""
+    """Yield the kind and "namespace/name" of each Secret and ConfigMap that TLS to a backend needs."""
     if backend.tls is None:
         return
     if backend.tls.certificate:
@@ -145,7 +150,7 @@ def named_by(backend: Backend) -> Iterator[tuple[str, str]]:
 
 
 def named_authorities(authorities: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """The kinds and keys of the objects that hold CA certificates."""
+    """Yield the kind and key of each object that holds a CA certificate."""
     for authority in authorities:
         kind, _, key = authority.partition("/")
         yield kind, key

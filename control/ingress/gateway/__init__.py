@@ -1,13 +1,19 @@
-"""The Gateway API (gateway.networking.k8s.io): Gateways and their routes, as rules and ports, with the conditions that
-the specification defines.
+"""The Gateway API (gateway.networking.k8s.io): translates Gateways and routes into rules, ports and status conditions.
 
-    views           the objects as they are read            definitions     the kinds, for clusters that have none of their own
-    references      what may be named, and what is there    listeners       what each listener is, and why one is not served
-    addresses       which Gateways have their own address   portassignment  the listeners' ports on the proxies
-    attachment      which routes reach which listeners      isolation       which listener a request belongs to
-    routes          rules of routes as the proxies' routes  services        routes that are attached to Services
-    statuses        the statuses of routes and policies     gatewaystatus   those of Gateways and ListenerSets
-    conditions      conditions and their transition times   translation     all of it together
+    views           the fields that are read from each kind
+    definitions     the built-in CustomResourceDefinitions
+    references      resolves references, and checks ReferenceGrants
+    listeners       validates listeners
+    addresses       decides which Gateways have their own address
+    portassignment  assigns proxy ports to listeners
+    attachment      attaches routes to listeners
+    isolation       decides which listener a request belongs to
+    routes          translates route rules into proxy routes
+    services        routes that are attached to Services
+    statuses        the statuses of routes and policies
+    gatewaystatus   the statuses of Gateways and ListenerSets
+    conditions      conditions and their transition times
+    translation     runs all of these steps
 
-A Gateway here is not a machine or a process: all Gateways are served by the nodes' proxies, as Ingresses are.
+A Gateway has no machine or process of its own. The nodes' proxies serve all Gateways and Ingresses.
 """

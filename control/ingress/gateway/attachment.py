@@ -15,11 +15,11 @@ Owner = tuple[str, str]  # kind and "namespace/name" of a Gateway or ListenerSet
 
 @dataclass(frozen=True, slots=True)
 class RouteAttachment:
-    """A route at one of its parents.
+    """The result of attaching a route to one of its parents.
 
     Attributes:
-        listeners: those that it reaches, with the domains that it is for there.
-        problem: why it reaches none.
+        listeners: the listeners that the route attached to, each with the route's domains on that listener.
+        problem: why the route could not attach, or None.
     """
 
     parent: ParentReference
@@ -30,38 +30,38 @@ class RouteAttachment:
 def attach(
     route: AnyRoute, owners: Mapping[Owner, Sequence[ListenerState]], labels: Labels
 ) -> Iterator[RouteAttachment]:
-    """The route at each parent that is ours; the listeners count it."""
+    """Attach a route to each of its parents that this controller serves, and record it in the listeners' `routes`."""
     for parent in route.spec.parent_refs:
         owner = parent.kind, f"{parent.namespace or route.namespace}/{parent.name}"
         if parent.group != GROUP or owner not in owners:
             continue
         try:
-            found = tuple(_reached(route, parent, owners[owner], labels))
+            listeners = tuple(_matching_listeners(route, parent, owners[owner], labels))
         except Problem as problem:
             yield RouteAttachment(parent, (), problem)
             continue
-        for entry, _ in found:
+        for entry, _ in listeners:
             entry.routes.add(f"{route.KIND}/{route.key}")
-        yield RouteAttachment(parent, found)
+        yield RouteAttachment(parent, listeners)
 
 
-def _reached(
+def _matching_listeners(
     route: AnyRoute, parent: ParentReference, entries: Iterable[ListenerState], labels: Labels
 ) -> list[tuple[ListenerState, tuple[str, ...]]]:
-    """Raises Problem."""
-    named = [
+    """Return the parent's listeners that accept a route, each with its domains. Raises Problem if there are none."""
+    selected = [
         entry
         for entry in entries
         if parent.section_name in ("", entry.listener.name) and parent.port in (0, entry.listener.port)
     ]
-    if not named:
+    if not selected:
         raise Problem(
             "NoMatchingParent",
             f"{parent.kind} {parent.name} has no listener that matches the sectionName and port of the parentRef",
         )
     allowed = [
         entry
-        for entry in named
+        for entry in selected
         if route.KIND in entry.kinds
         and admits(entry.listener.allowed_routes.namespaces, route.namespace, entry.owner.namespace, labels)
     ]
@@ -69,26 +69,26 @@ def _reached(
         raise Problem("NotAllowedByListeners", f"no listener allows a {route.KIND} from namespace {route.namespace}")
     if isinstance(route, TCPRoute | UDPRoute):
         return [(entry, (ALL,)) for entry in allowed]
-    found = [(entry, domains(entry.listener.hostname, route.spec.hostnames)) for entry in allowed]
-    if not any(names for _, names in found):
+    listeners = [(entry, domains(entry.listener.hostname, route.spec.hostnames)) for entry in allowed]
+    if not any(names for _, names in listeners):
         raise Problem("NoMatchingListenerHostname", "no listener matches any of the route's hostnames")
-    return [(entry, names) for entry, names in found if names]
+    return [(entry, names) for entry, names in listeners if names]
 
 
 def domains(listener: str, hostnames: Sequence[str]) -> tuple[str, ...]:
-    """What both a listener and a route are for; of a name and a wildcard that covers it, the name.
+    """Intersect a listener's hostname with a route's hostnames. Either may use wildcards.
 
     >>> domains("*.example", ("a.example", "b.other", "*.c.example"))
     ('a.example', '*.c.example')
     """
     if not listener or not hostnames:
         return tuple(hostnames) or (listener or ALL,)
-    found = dict.fromkeys(name for host in hostnames if (name := _narrower(listener, host)))
-    return tuple(found)
+    intersection = dict.fromkeys(name for host in hostnames if (name := _narrower(listener, host)))
+    return tuple(intersection)
 
 
 def _narrower(a: str, b: str) -> str:
-    """The one of two host names that the other covers; "": neither does."""
+    """Return the more specific of two hostnames, or "" if neither covers the other."""
     if a == b or (a.startswith("*.") and b.removeprefix("*").endswith(a[1:])):
         return b
     return a if b.startswith("*.") and a.removeprefix("*").endswith(b[1:]) else ""

@@ -9,23 +9,25 @@ from control.ingress.gateway.views import Condition
 
 
 def condition(kind: str, status: bool, reason: str, message: str = "") -> Condition:
-    """A condition without times, which `dated` adds."""
+    """Build a condition without observedGeneration and lastTransitionTime, which `dated` adds."""
     return {"type": kind, "status": "True" if status else "False", "reason": reason, "message": message}
 
 
-def dated(wanted: Iterable[Condition], held: Iterable[Mapping[str, Any]], generation: int, now: str) -> list[Condition]:
-    """The conditions with their observed generation and last transition time. Others' conditions stay."""
-    before = {one["type"]: one for one in held}
-    ours = []
-    for one in wanted:
-        old = before.pop(one["type"], None)
-        since = old["lastTransitionTime"] if old is not None and old["status"] == one["status"] else now
-        ours.append({**one, "observedGeneration": generation, "lastTransitionTime": since})
-    return [*ours, *(dict(one) for one in before.values() if "/" in one["type"])]
+def dated(
+    desired: Iterable[Condition], current: Iterable[Mapping[str, Any]], generation: int, now: str
+) -> list[Condition]:
+    """Add observedGeneration and lastTransitionTime. Keep other controllers' conditions, whose types contain a "/"."""
+    current_by_type = {entry["type"]: entry for entry in current}
+    result = []
+    for entry in desired:
+        old = current_by_type.pop(entry["type"], None)
+        transition_time = old["lastTransitionTime"] if old is not None and old["status"] == entry["status"] else now
+        result.append({**entry, "observedGeneration": generation, "lastTransitionTime": transition_time})
+    return [*result, *(dict(entry) for entry in current_by_type.values() if "/" in entry["type"])]
 
 
 def same(a: Sequence[Any] | Mapping[str, Any], b: Sequence[Any] | Mapping[str, Any]) -> bool:
-    """Whether two statuses say the same, whatever the order of their conditions."""
+    """Whether two statuses are equal, ignoring the order of their conditions."""
     if isinstance(a, Mapping) and isinstance(b, Mapping):
         return a.keys() == b.keys() and all(same(a[key], b[key]) for key in a)
     if isinstance(a, list) and isinstance(b, list):
@@ -34,5 +36,7 @@ def same(a: Sequence[Any] | Mapping[str, Any], b: Sequence[Any] | Mapping[str, A
 
 
 def _ordered(values: list[Any]) -> list[Any]:
-    typed = values and all(isinstance(one, dict) and "type" in one and "status" in one for one in values)
-    return sorted(values, key=lambda one: one["type"]) if typed else values
+    is_condition_list = values and all(
+        isinstance(entry, dict) and "type" in entry and "status" in entry for entry in values
+    )
+    return sorted(values, key=lambda entry: entry["type"]) if is_condition_list else values

@@ -1,8 +1,8 @@
 """The built-in CustomResourceDefinitions of the Gateway API, used until a user installs the official ones.
 
 They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its
-experimental one. Definitions that users install, by a chart or from the project, replace these
-(`control.api.writes.builtin_definitions`); those that are there already are left alone.
+experimental channel. Definitions that a user installs replace these (`control.api.writes.builtin_definitions`), and are
+never overwritten by them.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ WITH_PORT: Final = {
 }
 
 
-# --- how schemas are written here -----------------------------------------------------------------------------------
+# --- schema builders ---
 
 
-def text(pattern: str = "", longest: int = 253, *, shortest: int = 1, **more: Any) -> Schema:
+def text(pattern: str = "", max_length: int = 253, *, min_length: int = 1, **extra: Any) -> Schema:
     return (
-        {"type": "string", "minLength": shortest, "maxLength": longest}
+        {"type": "string", "minLength": min_length, "maxLength": max_length}
         | ({"pattern": pattern} if pattern else {})
-        | more
+        | extra
     )
 
 
@@ -48,39 +48,48 @@ def choice(*values: str, default: str = "") -> Schema:
     return {"type": "string", "enum": list(values)} | ({"default": default} if default else {})
 
 
-def number(least: int, most: int = (1 << 31) - 1, **more: Any) -> Schema:
-    return {"type": "integer", "format": "int32", "minimum": least, "maximum": most} | more
+def number(minimum: int, maximum: int = (1 << 31) - 1, **extra: Any) -> Schema:
+    return {"type": "integer", "format": "int32", "minimum": minimum, "maximum": maximum} | extra
 
 
-def group(required: str, properties: Mapping[str, Schema], *rules: Schema, **more: Any) -> Schema:
-    """An object; `required` names what it must have."""
-    made: Schema = {"type": "object", "properties": dict(properties)} | more
+def group(required: str, properties: Mapping[str, Schema], *rules: Schema, **extra: Any) -> Schema:
+    """Return an object schema. `required` is a space-separated list of property names."""
+    schema: Schema = {"type": "object", "properties": dict(properties)} | extra
     if required:
-        made["required"] = required.split()
-    return made | ({"x-kubernetes-validations": list(rules)} if rules else {})
+        schema["required"] = required.split()
+    return schema | ({"x-kubernetes-validations": list(rules)} if rules else {})
 
 
-def many(items: Schema, most: int, *, least: int = 0, key: str = "", **more: Any) -> Schema:
-    """A list; with `key` its members are merged by that field."""
+def array(items: Schema, max_items: int, *, min_items: int = 0, key: str = "", **extra: Any) -> Schema:
+    """Return an array schema. With `key`, it has the list type "map". Otherwise it is atomic."""
     kind = (
         {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": [key]}
         if key
         else {"x-kubernetes-list-type": "atomic"}
     )
-    return {"type": "array", "items": items, "maxItems": most} | ({"minItems": least} if least else {}) | kind | more
+    return (
+        {"type": "array", "items": items, "maxItems": max_items}
+        | ({"minItems": min_items} if min_items else {})
+        | kind
+        | extra
+    )
 
 
-def labels(most: int) -> Schema:
-    return {"type": "object", "additionalProperties": {"type": "string", "maxLength": 4096}, "maxProperties": most}
+def labels(max_properties: int) -> Schema:
+    return {
+        "type": "object",
+        "additionalProperties": {"type": "string", "maxLength": 4096},
+        "maxProperties": max_properties,
+    }
 
 
-# --- what several kinds have ----------------------------------------------------------------------------------------
+# --- schemas that several kinds share ---
 
 HOST: Final = text(rf"^(\*\.)?{SUBDOMAIN}$")
 NAME: Final = text()
 SECTION: Final = text(f"^{SUBDOMAIN}$")
 NAMESPACE: Final = text(f"^{LABEL}$", 63)
-API_GROUP: Final = text(f"^$|^{SUBDOMAIN}$", shortest=0)
+API_GROUP: Final = text(f"^$|^{SUBDOMAIN}$", min_length=0)
 KIND: Final = text("^[a-zA-Z]([-a-zA-Z0-9]*[a-zA-Z0-9])?$", 63)
 PORT: Final = number(1, 65535)
 CONTROLLER_NAME: Final = text(rf"^{SUBDOMAIN}\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+$")
@@ -88,13 +97,13 @@ SELECTOR: Final = group(
     "",
     {
         "matchLabels": {"type": "object", "additionalProperties": {"type": "string"}},
-        "matchExpressions": many(
+        "matchExpressions": array(
             group(
                 "key operator",
                 {
                     "key": {"type": "string"},
                     "operator": {"type": "string"},
-                    "values": many({"type": "string"}, 64),
+                    "values": array({"type": "string"}, 64),
                 },
             ),
             64,
@@ -105,7 +114,7 @@ SELECTOR: Final = group(
 
 
 def reference(**defaults: str) -> dict[str, Schema]:
-    """The fields of a reference; `defaults` are those of group and kind."""
+    """Return the properties of an object reference, with the given defaults for group and kind."""
     fields = {"group": dict(API_GROUP), "kind": dict(KIND), "name": NAME}
     for name, value in defaults.items():
         fields[name]["default"] = value
@@ -120,14 +129,14 @@ PARENT: Final = {
 }
 BACKEND: Final = {**reference(group="", kind="Service"), "namespace": NAMESPACE, "port": PORT}
 WEIGHTED: Final = {**BACKEND, "weight": number(0, 1_000_000, default=1)}
-CONDITIONS: Final = many(
+CONDITIONS: Final = array(
     group(
         "type status reason message lastTransitionTime",
         {
-            "type": text(longest=316),
+            "type": text(max_length=316),
             "status": choice("True", "False", "Unknown"),
-            "reason": text(longest=1024),
-            "message": text(longest=32768, shortest=0),
+            "reason": text(max_length=1024),
+            "message": text(max_length=32768, min_length=0),
             "observedGeneration": {"type": "integer", "format": "int64", "minimum": 0},
             "lastTransitionTime": {"type": "string", "format": "date-time"},
         },
@@ -138,16 +147,16 @@ CONDITIONS: Final = many(
 
 
 def shared_status(name: str, reference_name: str) -> Schema:
-    """A list with an entry for each controller and parent."""
+    """Return the schema of a status that has one entry per controller and parent."""
     entry = group(
         f"{reference_name} controllerName conditions",
         {reference_name: group("name", PARENT), "controllerName": CONTROLLER_NAME, "conditions": CONDITIONS},
     )
-    return group(name, {name: many(entry, 32)})
+    return group(name, {name: array(entry, 32)})
 
 
-def waiting(*kinds: str) -> Schema:
-    """A status before any controller wrote one."""
+def pending_status(*kinds: str) -> Schema:
+    """Return the default status, which an object has until a controller writes one."""
     return {
         "conditions": [
             {
@@ -165,8 +174,8 @@ def waiting(*kinds: str) -> Schema:
 # --- Gateways -------------------------------------------------------------------------------------------------------
 
 
-def _namespaces(default: str, *more: str) -> Schema:
-    fields = {"from": choice("All", "Selector", "Same", *more, default=default), "selector": SELECTOR}
+def _namespaces(default: str, *extra: str) -> Schema:
+    fields = {"from": choice("All", "Selector", "Same", *extra, default=default), "selector": SELECTOR}
     return group("", fields, default={"from": default})
 
 
@@ -177,28 +186,28 @@ LISTENER_TLS: Final = group(
     "",
     {
         "mode": choice("Terminate", "Passthrough", default="Terminate"),
-        "certificateRefs": many(CERTIFICATE, 64),
+        "certificateRefs": array(CERTIFICATE, 64),
         "options": labels(16),
     },
 )
-LISTENERS: Final = many(
+LISTENERS: Final = array(
     group(
         "name port protocol",
         {
             "name": SECTION,
             "hostname": HOST,
             "port": PORT,
-            "protocol": text(longest=255),
+            "protocol": text(max_length=255),
             "tls": LISTENER_TLS,
             "allowedRoutes": group(
                 "",
-                {"namespaces": _namespaces("Same"), "kinds": many(ROUTE_KIND, 8)},
+                {"namespaces": _namespaces("Same"), "kinds": array(ROUTE_KIND, 8)},
                 default={"namespaces": {"from": "Same"}},
             ),
         },
     ),
     64,
-    least=1,
+    min_items=1,
     key="name",
     **{
         "x-kubernetes-validations": [
@@ -213,12 +222,12 @@ LISTENERS: Final = many(
         ]
     },
 )
-LISTENER_STATUS: Final = many(
+LISTENER_STATUS: Final = array(
     group(
         "name attachedRoutes conditions",
         {
             "name": SECTION,
-            "supportedKinds": many(ROUTE_KIND, 8),
+            "supportedKinds": array(ROUTE_KIND, 8),
             "attachedRoutes": number(0),
             "conditions": CONDITIONS,
         },
@@ -226,14 +235,14 @@ LISTENER_STATUS: Final = many(
     64,
     key="name",
 )
-_ADDRESS: Final = {"type": text(default="IPAddress"), "value": text(shortest=0)}
+_ADDRESS: Final = {"type": text(default="IPAddress"), "value": text(min_length=0)}
 _VALIDATION: Final = group(
     "",
     {
         "validation": group(
             "caCertificateRefs",
             {
-                "caCertificateRefs": many(AUTHORITY, 16, least=1),
+                "caCertificateRefs": array(AUTHORITY, 16, min_items=1),
                 "mode": choice("AllowValidOnly", "AllowInsecureFallback", default="AllowValidOnly"),
             },
         )
@@ -244,7 +253,7 @@ GATEWAY: Final = group(
     {
         "gatewayClassName": NAME,
         "listeners": LISTENERS,
-        "addresses": many(group("", _ADDRESS), 16),
+        "addresses": array(group("", _ADDRESS), 16),
         "allowedListeners": group("", {"namespaces": _namespaces("None", "None")}),
         "infrastructure": group(
             "", {"labels": labels(8), "annotations": labels(16), "parametersRef": group("group kind name", reference())}
@@ -257,7 +266,7 @@ GATEWAY: Final = group(
                     "default",
                     {
                         "default": _VALIDATION,
-                        "perPort": many(group("port tls", {"port": PORT, "tls": _VALIDATION}), 64, key="port"),
+                        "perPort": array(group("port tls", {"port": PORT, "tls": _VALIDATION}), 64, key="port"),
                     },
                 ),
             },
@@ -267,24 +276,26 @@ GATEWAY: Final = group(
 GATEWAY_STATUS: Final = group(
     "",
     {
-        "addresses": many(group("value", _ADDRESS), 16),
+        "addresses": array(group("value", _ADDRESS), 16),
         "conditions": CONDITIONS,
         "listeners": LISTENER_STATUS,
         "attachedListenerSets": number(0),
     },
-    default=waiting("Accepted", "Programmed"),
+    default=pending_status("Accepted", "Programmed"),
 )
 
 # --- routes ---------------------------------------------------------------------------------------------------------
 
-_HEADERS: Final = many(group("name value", {"name": text(HEADER, 256), "value": text(longest=4096)}), 16, key="name")
-_MODIFIER: Final = group("", {"set": _HEADERS, "add": _HEADERS, "remove": many({"type": "string"}, 16)})
+_HEADERS: Final = array(
+    group("name value", {"name": text(HEADER, 256), "value": text(max_length=4096)}), 16, key="name"
+)
+_MODIFIER: Final = group("", {"set": _HEADERS, "add": _HEADERS, "remove": array({"type": "string"}, 16)})
 _PATH: Final = group(
     "type",
     {
         "type": choice("ReplaceFullPath", "ReplacePrefixMatch"),
-        "replaceFullPath": text(longest=1024, shortest=0),
-        "replacePrefixMatch": text(longest=1024, shortest=0),
+        "replaceFullPath": text(max_length=1024, min_length=0),
+        "replacePrefixMatch": text(max_length=1024, min_length=0),
     },
 )
 _COMMON_FILTERS: Final = {
@@ -316,10 +327,10 @@ _HTTP_FILTERS: Final = {
     "cors": group(
         "",
         {
-            "allowOrigins": many(text(), 64),
-            "allowMethods": many(text(longest=16), 9),
-            "allowHeaders": many(text(HEADER, 256), 64),
-            "exposeHeaders": many(text(HEADER, 256), 64),
+            "allowOrigins": array(text(), 64),
+            "allowMethods": array(text(max_length=16), 9),
+            "allowHeaders": array(text(HEADER, 256), 64),
+            "exposeHeaders": array(text(HEADER, 256), 64),
             "allowCredentials": {"type": "boolean"},
             "maxAge": number(1, default=5),
         },
@@ -328,7 +339,7 @@ _HTTP_FILTERS: Final = {
 
 
 def _filters(kinds: Mapping[str, Schema]) -> Schema:
-    """Each filter has a type, and what belongs to it under the type's name."""
+    """Return the schema of a list of filters. Each filter must set exactly the field that its `type` names."""
     names = {"cors": "CORS", "urlRewrite": "URLRewrite"}
     types = {name: names.get(name, name[0].upper() + name[1:]) for name in kinds}
     rules = [
@@ -338,16 +349,16 @@ def _filters(kinds: Mapping[str, Schema]) -> Schema:
         }
         for name, kind in types.items()
     ]
-    return many(group("type", {"type": choice(*types.values()), **kinds}, *rules), 16)
+    return array(group("type", {"type": choice(*types.values()), **kinds}, *rules), 16)
 
 
-def _value_matches(longest: int) -> Schema:
+def _value_matches(max_length: int) -> Schema:
     fields = {
         "type": choice("Exact", "RegularExpression", default="Exact"),
         "name": text(HEADER, 256),
-        "value": text(longest=longest),
+        "value": text(max_length=max_length),
     }
-    return many(group("name value", fields), 16, key="name")
+    return array(group("name value", fields), 16, key="name")
 
 
 _ANY_PATH: Final = {"type": "PathPrefix", "value": "/"}
@@ -358,7 +369,7 @@ _HTTP_MATCH: Final = group(
             "",
             {
                 "type": choice("Exact", "PathPrefix", "RegularExpression", default="PathPrefix"),
-                "value": text(longest=1024, shortest=0, default="/"),
+                "value": text(max_length=1024, min_length=0, default="/"),
             },
             ABSOLUTE,
             default=_ANY_PATH,
@@ -375,8 +386,8 @@ _GRPC_MATCH: Final = group(
             "",
             {
                 "type": choice("Exact", "RegularExpression", default="Exact"),
-                "service": text(longest=1024, shortest=0),
-                "method": text(longest=1024, shortest=0),
+                "service": text(max_length=1024, min_length=0),
+                "method": text(max_length=1024, min_length=0),
             },
         ),
         "headers": _value_matches(4096),
@@ -385,33 +396,33 @@ _GRPC_MATCH: Final = group(
 
 
 def _backends(filters: Schema | None = None) -> Schema:
-    return many(group("name", {**WEIGHTED, **({"filters": filters} if filters else {})}, WITH_PORT), 16)
+    return array(group("name", {**WEIGHTED, **({"filters": filters} if filters else {})}, WITH_PORT), 16)
 
 
 def _route(rule: Mapping[str, Schema], *, hosts: bool = True, required: str = "", **rules: Any) -> Schema:
     fields = {
-        "parentRefs": many(group("name", PARENT), 32),
-        "rules": many(group("", {"name": SECTION, **rule}), 16, **rules),
+        "parentRefs": array(group("name", PARENT), 32),
+        "rules": array(group("", {"name": SECTION, **rule}), 16, **rules),
     }
-    return group(required, fields | ({"hostnames": many(HOST, 16)} if hosts else {}))
+    return group(required, fields | ({"hostnames": array(HOST, 16)} if hosts else {}))
 
 
 HTTP_ROUTE: Final = _route(
     {
-        "matches": many(_HTTP_MATCH, 64, default=[{"path": _ANY_PATH}]),
+        "matches": array(_HTTP_MATCH, 64, default=[{"path": _ANY_PATH}]),
         "filters": _filters(_HTTP_FILTERS),
         "backendRefs": _backends(_filters(_HTTP_FILTERS)),
         "timeouts": group("", {"request": text(DURATION), "backendRequest": text(DURATION)}),
         "retry": group(
             "",
-            {"codes": many(number(400, 599), 200), "attempts": {"type": "integer"}, "backoff": text(DURATION)},
+            {"codes": array(number(400, 599), 200), "attempts": {"type": "integer"}, "backoff": text(DURATION)},
         ),
     },
     default=[{"matches": [{"path": _ANY_PATH}]}],
 )
 GRPC_ROUTE: Final = _route(
     {
-        "matches": many(_GRPC_MATCH, 64),
+        "matches": array(_GRPC_MATCH, 64),
         "filters": _filters(_COMMON_FILTERS),
         "backendRefs": _backends(_filters(_COMMON_FILTERS)),
     }
@@ -428,7 +439,7 @@ def _column(name: str, path: str) -> Schema:
     return {"name": name, "type": "string", "jsonPath": path}
 
 
-def _state(name: str) -> Schema:
+def _condition_column(name: str) -> Schema:
     return _column(name, f'.status.conditions[?(@.type=="{name}")].status')
 
 
@@ -439,10 +450,10 @@ def _definition(
     status: Schema | None,
     *columns: Schema,
     short: str = "",
-    older: str = "",
+    older_versions: str = "",
     **names: Any,
 ) -> Schema:
-    """A CustomResourceDefinition. `older` versions have the same schema and are served for manifests that name them."""
+    """Build a CustomResourceDefinition. The space-separated `older_versions` are served with the same schema as v1."""
     schema = group("spec", {"spec": spec, **({"status": status} if status else {})})
     versions = [
         {
@@ -453,7 +464,7 @@ def _definition(
             "additionalPrinterColumns": [*columns, _AGE],
             **({"subresources": {"status": {}}} if status else {}),
         }
-        for version in ("v1", *older.split())
+        for version in ("v1", *older_versions.split())
     ]
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -483,7 +494,7 @@ def _definition(
 
 
 def definitions() -> list[Schema]:
-    """All of them."""
+    """Return all built-in CustomResourceDefinitions of the Gateway API."""
     hosts, parents = _column("Hostnames", ".spec.hostnames"), shared_status("parents", "parentRef")
     grant = {"group": API_GROUP, "kind": KIND}
     listener_set = group(
@@ -498,7 +509,7 @@ def definitions() -> list[Schema]:
         "controllerName",
         {
             "controllerName": {**CONTROLLER_NAME, "x-kubernetes-validations": [immutable]},
-            "description": text(longest=64, shortest=0),
+            "description": text(max_length=64, min_length=0),
             "parametersRef": group("group kind name", {**reference(), "namespace": NAMESPACE}),
         },
     )
@@ -506,26 +517,26 @@ def definitions() -> list[Schema]:
         "",
         {
             "conditions": CONDITIONS,
-            "supportedFeatures": many(group("name", {"name": {"type": "string"}}), 64, key="name"),
+            "supportedFeatures": array(group("name", {"name": {"type": "string"}}), 64, key="name"),
         },
-        default=waiting("Accepted"),
+        default=pending_status("Accepted"),
     )
     set_status = group(
-        "", {"conditions": CONDITIONS, "listeners": LISTENER_STATUS}, default=waiting("Accepted", "Programmed")
+        "", {"conditions": CONDITIONS, "listeners": LISTENER_STATUS}, default=pending_status("Accepted", "Programmed")
     )
     names = group("type", {"type": choice("Hostname", "URI"), "hostname": HOST, "uri": text()})
     policy = group(
         "targetRefs validation",
         {
-            "targetRefs": many(group("group kind name", {**reference(), "sectionName": SECTION}), 16, least=1),
+            "targetRefs": array(group("group kind name", {**reference(), "sectionName": SECTION}), 16, min_items=1),
             "options": labels(16),
             "validation": group(
                 "hostname",
                 {
                     "hostname": text(f"^{SUBDOMAIN}$"),
-                    "caCertificateRefs": many(group("group kind name", reference()), 8),
+                    "caCertificateRefs": array(group("group kind name", reference()), 8),
                     "wellKnownCACertificates": text(),
-                    "subjectAltNames": many(names, 5),
+                    "subjectAltNames": array(names, 5),
                 },
                 {
                     "rule": (
@@ -540,8 +551,8 @@ def definitions() -> list[Schema]:
     grants = group(
         "from to",
         {
-            "from": many(group("group kind namespace", {**grant, "namespace": NAMESPACE}), 16, least=1),
-            "to": many(group("group kind", {**grant, "name": NAME}), 16, least=1),
+            "from": array(group("group kind namespace", {**grant, "namespace": NAMESPACE}), 16, min_items=1),
+            "to": array(group("group kind", {**grant, "name": NAME}), 16, min_items=1),
         },
     )
     return [
@@ -551,9 +562,9 @@ def definitions() -> list[Schema]:
             gateway_class,
             class_status,
             _column("Controller", ".spec.controllerName"),
-            _state("Accepted"),
+            _condition_column("Accepted"),
             short="gc",
-            older="v1beta1",
+            older_versions="v1beta1",
             scope="Cluster",
         ),
         _definition(
@@ -563,38 +574,38 @@ def definitions() -> list[Schema]:
             GATEWAY_STATUS,
             _column("Class", ".spec.gatewayClassName"),
             _column("Address", ".status.addresses[*].value"),
-            _state("Programmed"),
+            _condition_column("Programmed"),
             short="gtw",
-            older="v1beta1",
+            older_versions="v1beta1",
         ),
         _definition(
             "ListenerSet",
             "listenersets",
             listener_set,
             set_status,
-            _state("Accepted"),
-            _state("Programmed"),
+            _condition_column("Accepted"),
+            _condition_column("Programmed"),
             short="lset",
         ),
-        _definition("HTTPRoute", "httproutes", HTTP_ROUTE, parents, hosts, older="v1beta1"),
-        _definition("GRPCRoute", "grpcroutes", GRPC_ROUTE, parents, hosts, older="v1alpha2"),
-        _definition("TLSRoute", "tlsroutes", TLS_ROUTE, parents, hosts, older="v1alpha3 v1alpha2"),
-        _definition("TCPRoute", "tcproutes", PLAIN_ROUTE, parents, older="v1alpha2"),
-        _definition("UDPRoute", "udproutes", PLAIN_ROUTE, parents, older="v1alpha2"),
-        _definition("ReferenceGrant", "referencegrants", grants, None, short="refgrant", older="v1beta1"),
+        _definition("HTTPRoute", "httproutes", HTTP_ROUTE, parents, hosts, older_versions="v1beta1"),
+        _definition("GRPCRoute", "grpcroutes", GRPC_ROUTE, parents, hosts, older_versions="v1alpha2"),
+        _definition("TLSRoute", "tlsroutes", TLS_ROUTE, parents, hosts, older_versions="v1alpha3 v1alpha2"),
+        _definition("TCPRoute", "tcproutes", PLAIN_ROUTE, parents, older_versions="v1alpha2"),
+        _definition("UDPRoute", "udproutes", PLAIN_ROUTE, parents, older_versions="v1alpha2"),
+        _definition("ReferenceGrant", "referencegrants", grants, None, short="refgrant", older_versions="v1beta1"),
         _definition(
             "BackendTLSPolicy",
             "backendtlspolicies",
             policy,
             shared_status("ancestors", "ancestorRef"),
             short="btlspolicy",
-            older="v1alpha3",
+            older_versions="v1alpha3",
         ),
     ]
 
 
 def gateway_class() -> Schema:
-    """The GatewayClass whose Gateways the nodes' proxies serve."""
+    """Return the GatewayClass whose Gateways the nodes' proxies serve."""
     return {
         "apiVersion": f"{GROUP}/v1",
         "kind": "GatewayClass",

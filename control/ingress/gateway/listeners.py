@@ -1,6 +1,6 @@
 """Validates listeners: which routes may attach to each, its certificates, and why it is rejected.
 
-The listeners of a Gateway come before those of its ListenerSets, and of these the older set's.
+A Gateway's own listeners take precedence over those of its ListenerSets, and older ListenerSets over newer ones.
 """
 
 from __future__ import annotations
@@ -31,21 +31,21 @@ PORT_PROTOCOLS: Final = {
     "TLS": "tls",
     "TCP": "tcp",
     "UDP": "udp",
-}  # what a port is then for
+}  # listeners can share a port only if their protocols map to the same value
 
-Labels = Mapping[str, Mapping[str, str]]  # of namespaces
+Labels = Mapping[str, Mapping[str, str]]  # the labels of each namespace
 
 
 @dataclass(slots=True)
 class ListenerState:
-    """A listener, and what was found about it.
+    """A listener and the results of validating it.
 
     Attributes:
-        own: its Gateway's own address; None: it is at the shared address.
-        kinds: of routes that may attach.
+        own: its Gateway's own address, or None if it uses the shared address.
+        kinds: the route kinds that may attach.
         refused: why it is not accepted.
-        unresolved: references to objects that do not exist, or are not permitted.
-        routes: the keys of those that are attached.
+        unresolved: the first reference that is invalid or not permitted.
+        routes: the attached routes, as "KIND/namespace/name".
     """
 
     owner: Gateway | ListenerSet
@@ -89,7 +89,7 @@ class ListenerState:
         return private_table(self.table, self.gateway) if is_private else self.table
 
     def port(self, chain: Chain) -> Port:
-        """The proxies' port for this listener, with one chain."""
+        """Return the proxies' port for this listener, with one chain."""
         if self.own is not None:
             return self.own.port(self.transport, self.listener.port, (chain,))
         return Port(number=self.listener.port, protocol=self.transport, chains=(chain,))
@@ -100,7 +100,7 @@ class ListenerState:
 
     @property
     def port_user(self) -> str:
-        """Who can share the port: all who use it for "http" or "tls", or else one namespace."""
+        """The key for sharing a port: "http" and "tls" ports are open to all namespaces, and other ports to only one."""
         carries = PORT_PROTOCOLS.get(self.listener.protocol, "")
         return carries if carries in ("http", "tls") else f"{carries}/{self.owner.namespace}"
 
@@ -110,7 +110,7 @@ class ListenerState:
 
     @property
     def terminates(self) -> bool:
-        """Whether TLS ends here."""
+        """Whether the listener terminates TLS."""
         tls = self.listener.tls
         return self.listener.protocol == "HTTPS" or (
             self.listener.protocol == "TLS" and tls is not None and tls.mode != "Passthrough"
@@ -118,12 +118,12 @@ class ListenerState:
 
     @property
     def serves(self) -> bool:
-        """Whether it answers: accepted, with a certificate where it needs one."""
+        """Whether the listener serves traffic: it is accepted, and has a certificate if it needs one."""
         accepted = self.conflict is None and self.refused is None and bool(self.kinds)
         return accepted and (not self.terminates or bool(self.certificates))
 
     def status(self) -> dict[str, Any]:
-        """Its entry in its owner's status; conditions without times."""
+        """Return the listener's entry for its owner's status, without transition times."""
         refused = self.conflict or self.refused
         conflict = (
             condition("Conflicted", True, self.conflict.reason, self.conflict.message)
@@ -155,52 +155,59 @@ def _resolved(problem: Problem | None) -> Condition:
     return condition("ResolvedRefs", False, problem.reason, problem.message)
 
 
-def examine(
+def validate_listeners(
     gateway: Gateway, sets: Iterable[ListenerSet], references: References, own: OwnAddress | None
 ) -> list[ListenerState]:
-    """The listeners of a Gateway and of its ListenerSets."""
-    everybody: list[Gateway | ListenerSet] = [gateway, *sets]
-    entries = [ListenerState(owner, gateway, one, own) for owner in everybody for one in owner.spec.listeners]
-    for number, entry in enumerate(entries):
+    """Validate the listeners of a Gateway and its ListenerSets, and detect conflicts between them."""
+    owners: list[Gateway | ListenerSet] = [gateway, *sets]
+    entries = [ListenerState(owner, gateway, listener, own) for owner in owners for listener in owner.spec.listeners]
+    for index, entry in enumerate(entries):
         _validate(entry, references)
-        for earlier in entries[:number]:
+        for earlier in entries[:index]:
             problem = _conflict(earlier, entry)
             if problem is not None:
                 entry.conflict = entry.conflict or problem
-                if earlier.owner is entry.owner is gateway:  # neither of them is preferred
+                if earlier.owner is entry.owner is gateway:  # within a Gateway, neither listener wins
                     earlier.conflict = earlier.conflict or problem
     return entries
 
 
 def _validate(entry: ListenerState, references: References) -> None:
     listener = entry.listener
-    possible = KINDS.get(listener.protocol)
-    if possible is None:
-        known = ", ".join(KINDS)
+    supported_kinds = KINDS.get(listener.protocol)
+    if supported_kinds is None:
+        protocols = ", ".join(KINDS)
         entry.refused = Problem(
-            "UnsupportedProtocol", f"protocol {listener.protocol} is not supported: use one of {known}"
+            "UnsupportedProtocol", f"protocol {listener.protocol} is not supported: use one of {protocols}"
         )
         return
     allowed = listener.allowed_routes.kinds
     entry.kinds = (
-        tuple(one.kind for one in allowed if one.group == GROUP and one.kind in possible) if allowed else possible
+        tuple(
+            route_kind.kind
+            for route_kind in allowed
+            if route_kind.group == GROUP and route_kind.kind in supported_kinds
+        )
+        if allowed
+        else supported_kinds
     )
     if len(entry.kinds) < len(allowed):
         entry.unresolved = Problem(
-            "InvalidRouteKinds", f"{listener.protocol} listeners only support the route kinds {', '.join(possible)}"
+            "InvalidRouteKinds",
+            f"{listener.protocol} listeners only support the route kinds {', '.join(supported_kinds)}",
         )
     if not entry.terminates:
         return
     if entry.carries_http:
         _validate_clients(entry, references)
-    found = []
+    certificates = []
     for ref in listener.tls.certificate_refs if listener.tls is not None else ():
         try:
-            found.append(references.certificate(ref, entry.owner.KIND, entry.owner.namespace))
+            certificates.append(references.certificate(ref, entry.owner.KIND, entry.owner.namespace))
         except Problem as problem:
             entry.unresolved = entry.unresolved or problem
-    entry.certificates = tuple(found)
-    if not found and entry.unresolved is None:
+    entry.certificates = tuple(certificates)
+    if not certificates and entry.unresolved is None:
         entry.unresolved = Problem(
             "InvalidCertificateRef", "terminating TLS requires a certificate: add a Secret to tls.certificateRefs"
         )
@@ -219,8 +226,10 @@ def _validate_clients(entry: ListenerState, references: References) -> None:
             entry.unresolved = entry.unresolved or problem
     entry.client_validation = ClientValidation(tuple(authorities), optional=validation.mode == "AllowInsecureFallback")
     if not authorities:
-        why = "the Gateway's tls.frontend has no usable CA certificate for this port: see the condition ResolvedRefs"
-        entry.refused = Problem("NoValidCACertificate", why)
+        message = (
+            "the Gateway's tls.frontend has no usable CA certificate for this port: see the condition ResolvedRefs"
+        )
+        entry.refused = Problem("NoValidCACertificate", message)
 
 
 def _conflict(earlier: ListenerState, later: ListenerState) -> Problem | None:
@@ -234,23 +243,23 @@ def _conflict(earlier: ListenerState, later: ListenerState) -> Problem | None:
     return None
 
 
-def admits(allowed: RouteNamespaces, namespace: str, own: str, labels: Labels) -> bool:
-    """Whether objects of a namespace may attach to one of the namespace `own`."""
+def admits(allowed: RouteNamespaces, namespace: str, parent_namespace: str, labels: Labels) -> bool:
+    """Whether objects in `namespace` may attach to a parent in `parent_namespace`."""
     if allowed.from_ == "All":
         return True
     if allowed.from_ == "Selector" and allowed.selector is not None:
         return from_label_selector(allowed.selector).matches(labels.get(namespace, {}))
-    return allowed.from_ == "Same" and namespace == own
+    return allowed.from_ == "Same" and namespace == parent_namespace
 
 
 def ordered(objects: Iterable[Any]) -> Sequence[Any]:
-    """The older first, then by name."""
-    return sorted(objects, key=lambda one: (one.metadata.creation_timestamp, one.key))
+    """Sort objects oldest first, and then by namespace and name."""
+    return sorted(objects, key=lambda obj: (obj.metadata.creation_timestamp, obj.key))
 
 
 def by_gateway(sets: Iterable[ListenerSet]) -> Iterator[tuple[str, ListenerSet]]:
-    """ListenerSets with the keys of their Gateways."""
-    for one in ordered(sets):
-        parent = one.spec.parent_ref
+    """Yield the key of each ListenerSet's parent Gateway, and the set, oldest first."""
+    for listener_set in ordered(sets):
+        parent = listener_set.spec.parent_ref
         if (parent.group, parent.kind) == (GROUP, "Gateway"):
-            yield f"{parent.namespace or one.namespace}/{parent.name}", one
+            yield f"{parent.namespace or listener_set.namespace}/{parent.name}", listener_set

@@ -24,13 +24,13 @@ from steersman.types import ConfigMap, Secret, Service
 from steersman.types.proxy import Backend, BackendTLS
 
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
-INVALID_BACKEND: Final = Backend()  # requests for it are answered by 500
+INVALID_BACKEND: Final = Backend()  # requests routed to it return 500
 
 Lookup = Callable[[str, str], Any]
 
 
 class Problem(Exception):  # noqa: N818 - reported to the object's author, not an error here
-    """Why something asked for cannot be done, as a condition says it."""
+    """A problem in an object's spec, with the reason and message for its status condition."""
 
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(reason, message)
@@ -43,9 +43,10 @@ class References:
     """Resolves references to backends, certificates and policies, and checks them against ReferenceGrants.
 
     Attributes:
-    lookup: an object by kind and "namespace/name", as it is; None: there is none.
-    policies: by the Service that they are about ("namespace/name"), the older first.
-    consumed: the Services that a consumer route is attached to. Its clients can call them anyway, so it needs no grant.
+        lookup: returns an object by kind and "namespace/name", or None.
+        policies: the BackendTLSPolicies by target Service ("namespace/name"), oldest first.
+        consumed: the Services that a consumer route is attached to. They need no grant, because the route's clients
+            can call them anyway.
     """
 
     lookup: Lookup
@@ -54,11 +55,16 @@ class References:
     consumed: frozenset[str] = frozenset()
 
     def check(self, group: str, kind: str, owner: str, to_group: str, to_kind: str, namespace: str, name: str) -> None:
-        """Raise Problem unless objects of a kind in `owner` may name this one."""
+        """Raise Problem unless a `kind` in the namespace `owner` may refer to the target object."""
         if namespace == owner or any(
             grant.namespace == namespace
-            and any((one.group, one.kind, one.namespace) == (group, kind, owner) for one in grant.spec.from_)
-            and any((one.group, one.kind) == (to_group, to_kind) and one.name in ("", name) for one in grant.spec.to)
+            and any(
+                (source.group, source.kind, source.namespace) == (group, kind, owner) for source in grant.spec.from_
+            )
+            and any(
+                (target.group, target.kind) == (to_group, to_kind) and target.name in ("", name)
+                for target in grant.spec.to
+            )
             for grant in self.grants
         ):
             return
@@ -71,7 +77,7 @@ class References:
     # --- backends ---
 
     def backend(self, ref: BackendRef, kind: str, owner: str) -> Backend:
-        """Where a route's reference leads. Raises Problem."""
+        """Resolve a route's backendRef. Raises Problem."""
         namespace = ref.namespace or owner
         if (ref.group, ref.kind) != ("", "Service"):
             raise Problem("InvalidKind", f"backend kind {ref.kind} is not supported: use a Service")
@@ -86,24 +92,25 @@ class References:
             raise Problem("BackendNotFound", f"Service {key} has no port {ref.port}")
         try:
             tls = self._tls(key, port.name)
-        except Problem:  # which the policy's own status reports; nothing is sent to a server that cannot be verified
+        # Never send requests to a server that cannot be verified. The policy's status reports the problem.
+        except Problem:
             return replace(INVALID_BACKEND, weight=ref.weight)
         return Backend(service=key, port=str(ref.port), weight=ref.weight, tls=tls)
 
     def _tls(self, service: str, port: str) -> BackendTLS | None:
-        """As the policy about a port says, or that about the whole Service. Raises Problem."""
-        held = self.policies.get(service, ())
+        """Return the TLS settings from the port's policy, or else from the whole Service's policy. Raises Problem."""
+        service_policies = self.policies.get(service, ())
         for section in (port, "") if port else ("",):
-            for policy in held:
+            for policy in service_policies:
                 if any(
-                    f"{policy.namespace}/{one.name}" == service and one.section_name == section
-                    for one in _targets(policy)
+                    f"{policy.namespace}/{target.name}" == service and target.section_name == section
+                    for target in _targets(policy)
                 ):
                     return self.policy(policy)
         return None
 
     def policy(self, policy: BackendTLSPolicy) -> BackendTLS:
-        """What a policy asks for. Raises Problem."""
+        """Translate a BackendTLSPolicy. Raises Problem."""
         validation = policy.spec.validation
         authorities = []
         for ref in validation.ca_certificate_refs:
@@ -122,7 +129,7 @@ class References:
     # --- certificates ---
 
     def _authority(self, key: str) -> str:
-        """The name by which proxies know the CA certificates in a ConfigMap. Raises Problem."""
+        """Return the name by which proxies know the CA certificates in a ConfigMap. Raises Problem."""
         config_map: ConfigMap | None = self.lookup("ConfigMap", key)
         if config_map is None or "BEGIN CERTIFICATE" not in config_map.data.get(AUTHORITY, ""):
             raise Problem(
@@ -131,7 +138,7 @@ class References:
         return f"ConfigMap/{key}"
 
     def client_authority(self, ref: Reference, owner: str) -> str:
-        """A CA of a Gateway's clients. Raises Problem."""
+        """Resolve a reference to a CA that validates a Gateway's clients. Raises Problem."""
         namespace = ref.namespace or owner
         if (ref.group or "", ref.kind) != ("", "ConfigMap"):
             raise Problem("InvalidCACertificateKind", f"a CA certificate must be in a ConfigMap, not in a {ref.kind}")
@@ -139,7 +146,7 @@ class References:
         return self._authority(f"{namespace}/{ref.name}")
 
     def client_certificate(self, gateway: Gateway) -> str | Problem:
-        """The Secret of the certificate that a Gateway presents to backends; "": it has none."""
+        """Return the key of the Secret with a Gateway's client certificate for backends, or "" if it has none."""
         ref = gateway.spec.tls.backend.client_certificate_ref
         try:
             return self.certificate(ref, gateway.KIND, gateway.namespace) if ref is not None else ""
@@ -148,24 +155,24 @@ class References:
             return Problem(reason, f"tls.backend.clientCertificateRef: {problem.message}")
 
     def certificate(self, ref: Reference, kind: str, owner: str) -> str:
-        """The Secret of a certificate and its key. Raises Problem."""
+        """Resolve a certificate reference to its Secret's "namespace/name". Raises Problem."""
         namespace = ref.namespace or owner
         if (ref.group or "", ref.kind or "Secret") != ("", "Secret"):
             raise Problem("InvalidCertificateRef", f"a certificate must be in a Secret, not in a {ref.kind}")
         self.check(GROUP, kind, owner, "", "Secret", namespace, ref.name)
         key = f"{namespace}/{ref.name}"
         secret: Secret | None = self.lookup("Secret", key)
-        if secret is None or not _is_pair(secret):
+        if secret is None or not _has_pem_pair(secret):
             raise Problem("InvalidCertificateRef", f"Secret {key} does not exist or has no valid certificate and key")
         return key
 
 
 def _targets(policy: BackendTLSPolicy) -> Iterator[PolicyTarget]:
-    return (one for one in policy.spec.target_refs if (one.group, one.kind) == ("", "Service"))
+    return (target for target in policy.spec.target_refs if (target.group, target.kind) == ("", "Service"))
 
 
-def _is_pair(secret: Secret) -> bool:
-    """Whether certificate and key are PEM; that they fit together is for the proxies to see."""
+def _has_pem_pair(secret: Secret) -> bool:
+    """Whether a Secret has a PEM certificate and key. The proxies check that the two match."""
     try:
         return all(b"-----BEGIN" in b64decode(secret.data.get(name, "")) for name in (CERTIFICATE, KEY))
     except ValueError:
@@ -173,18 +180,18 @@ def _is_pair(secret: Secret) -> bool:
 
 
 def by_service(policies: Iterable[BackendTLSPolicy]) -> dict[str, tuple[BackendTLSPolicy, ...]]:
-    """The policies about each Service, the older first."""
-    found: dict[str, list[BackendTLSPolicy]] = {}
-    for policy in sorted(policies, key=lambda one: (one.metadata.creation_timestamp, one.key)):
+    """Group policies by their target Services, oldest first."""
+    by_key: dict[str, list[BackendTLSPolicy]] = {}
+    for policy in sorted(policies, key=lambda policy: (policy.metadata.creation_timestamp, policy.key)):
         for target in _targets(policy):
-            held = found.setdefault(f"{policy.namespace}/{target.name}", [])
-            if policy not in held:
-                held.append(policy)
-    return {key: tuple(held) for key, held in found.items()}
+            service_policies = by_key.setdefault(f"{policy.namespace}/{target.name}", [])
+            if policy not in service_policies:
+                service_policies.append(policy)
+    return {key: tuple(service_policies) for key, service_policies in by_key.items()}
 
 
 def resolved(problems: Iterable[Problem]) -> Condition:
-    """The condition ResolvedRefs: the first problem, or that there is none."""
+    """Return the ResolvedRefs condition, which reports the first problem if there is one."""
     for problem in problems:
         return condition("ResolvedRefs", False, problem.reason, problem.message)
     return condition("ResolvedRefs", True, "ResolvedRefs")

@@ -51,11 +51,11 @@ PARTS_PER_MILLION: Final = 1_000_000
 
 @dataclass(slots=True)
 class Rules:
-    """The routes of an object, and what is wrong with it.
+    """The proxy routes and the problems that result from translating one route object.
 
     Attributes:
-        unresolved: references that lead nowhere; requests for them are answered by 500.
-        refused: values that are not served.
+        unresolved: references that cannot be resolved. Requests to such a backend return 500.
+        refused: unsupported values.
     """
 
     routes: list[Route] = field(default_factory=list)
@@ -64,40 +64,40 @@ class Rules:
 
 
 def seconds(text: str) -> float:
-    """The seconds of a duration such as "1h30m" or "500ms" (GEP-2257); "" is 0, which is no limit."""
+    """Parse a duration such as "1h30m" or "500ms" (GEP-2257). An empty string gives 0, which means no limit."""
     return parse_duration(text or "0")
 
 
 def translate(route: HTTPRoute | GRPCRoute, references: References) -> Rules:
-    """The routes of all rules, in their order."""
-    found = Rules()
+    """Translate a route object's rules, in order."""
+    result = Rules()
     kind, expressions = route.KIND, Expressions()
     for rule in route.spec.rules:
-        made = Route(uid=route.uid, name=f"{kind.lower()}/{route.key}", idle_timeout=IDLE_S)
-        backends = tuple(_backends(rule.backend_refs, kind, route.namespace, references, found))
+        proxy_route = Route(uid=route.uid, name=f"{kind.lower()}/{route.key}", idle_timeout=IDLE_S)
+        backends = tuple(_backends(rule.backend_refs, kind, route.namespace, references, result))
         if isinstance(route, GRPCRoute):
-            backends = tuple(replace(one, protocol="http2") if one.service else one for one in backends)
-        made = replace(made, backends=backends)
+            backends = tuple(replace(backend, protocol="http2") if backend.service else backend for backend in backends)
+        proxy_route = replace(proxy_route, backends=backends)
         if isinstance(rule, HTTPRouteRule):
-            made = _timed(made, rule)
-        for one in rule.filters:
-            made = _filtered(made, one, kind, route.namespace, references, found)
+            proxy_route = _with_timeouts(proxy_route, rule)
+        for route_filter in rule.filters:
+            proxy_route = _apply_filter(proxy_route, route_filter, kind, route.namespace, references, result)
         try:
-            made = _with_host_rewrite(made)
+            proxy_route = _with_host_rewrite(proxy_route)
         except Problem as problem:
-            found.refused.append(problem)
-            made = Route(name=made.name, status=500)
-        if not backends and made.redirect is None:
-            made = replace(made, status=500)
-        if text := next(filter(CONTROL_CHARACTER.search, _header_texts(made)), ""):
-            found.refused.append(Problem("UnsupportedValue", f"{text!r}: a header cannot contain control characters"))
-            made = Route(name=made.name, status=500)
+            result.refused.append(problem)
+            proxy_route = Route(name=proxy_route.name, status=500)
+        if not backends and proxy_route.redirect is None:
+            proxy_route = replace(proxy_route, status=500)
+        if text := next(filter(CONTROL_CHARACTER.search, _header_texts(proxy_route)), ""):
+            result.refused.append(Problem("UnsupportedValue", f"{text!r}: a header cannot contain control characters"))
+            proxy_route = Route(name=proxy_route.name, status=500)
         for match in _matches(rule.matches):
-            if why := _unreadable(match, expressions):
-                found.refused.append(Problem("UnsupportedValue", why))
+            if message := _regex_problem(match, expressions):
+                result.refused.append(Problem("UnsupportedValue", message))
             else:
-                found.routes.append(replace(made, match=match))
-    return found
+                result.routes.append(replace(proxy_route, match=match))
+    return result
 
 
 def _with_host_rewrite(route: Route) -> Route:
@@ -121,7 +121,7 @@ def _header_changes(route: Route) -> Iterator[HeaderChanges]:
 
 
 def _header_texts(route: Route) -> Iterator[str]:
-    """The author's texts that the proxy writes into headers."""
+    """Yield the user-supplied strings that the proxy writes into headers."""
     if route.cors is not None:
         yield from (*route.cors.methods, *route.cors.headers, *route.cors.exposed)
     if route.redirect is not None:
@@ -132,7 +132,7 @@ def _header_texts(route: Route) -> Iterator[str]:
         yield from (text for header in (*changes.set, *changes.add) for text in header)
 
 
-def _timed(route: Route, rule: HTTPRouteRule) -> Route:
+def _with_timeouts(route: Route, rule: HTTPRouteRule) -> Route:
     retry = rule.retry
     retries = None
     if retry is not None:
@@ -146,23 +146,28 @@ def _timed(route: Route, rule: HTTPRouteRule) -> Route:
 
 
 def _backends(
-    refs: Iterable[BackendRef], kind: str, namespace: str, references: References, found: Rules
+    refs: Iterable[BackendRef], kind: str, namespace: str, references: References, result: Rules
 ) -> Iterator[Backend]:
     for ref in refs:
         try:
             backend = references.backend(ref, kind, namespace)
         except Problem as problem:
-            found.unresolved.append(problem)
+            result.unresolved.append(problem)
             yield replace(INVALID_BACKEND, weight=ref.weight)
             continue
         request, response = None, None
-        for one in ref.filters:
-            request = _changes(one.request_header_modifier) if one.request_header_modifier else request
-            response = _changes(one.response_header_modifier) if one.response_header_modifier else response
-            if one.type not in ("RequestHeaderModifier", "ResponseHeaderModifier"):
-                found.refused.append(
+        for route_filter in ref.filters:
+            request = (
+                _changes(route_filter.request_header_modifier) if route_filter.request_header_modifier else request
+            )
+            response = (
+                _changes(route_filter.response_header_modifier) if route_filter.response_header_modifier else response
+            )
+            if route_filter.type not in ("RequestHeaderModifier", "ResponseHeaderModifier"):
+                result.refused.append(
                     Problem(
-                        "UnsupportedValue", f"filters of type {one.type} are supported on rules, but not on backendRefs"
+                        "UnsupportedValue",
+                        f"filters of type {route_filter.type} are supported on rules, but not on backendRefs",
                     )
                 )
         yield replace(backend, request_headers=request, response_headers=response)
@@ -172,83 +177,88 @@ def _backends(
 
 
 def _matches(matches: Iterable[HTTPRouteMatch | GRPCRouteMatch]) -> Iterator[RequestMatch]:
-    """The matches of a rule; one without matches is for all requests."""
-    found = False
+    """Translate a rule's matches. A rule without matches gets one that matches every request."""
+    has_matches = False
     for match in matches:
-        found = True
-        headers = tuple(_text(one, lower=True) for one in match.headers)
+        has_matches = True
+        headers = tuple(_text_match(header, lower=True) for header in match.headers)
         if isinstance(match, GRPCRouteMatch):
-            yield RequestMatch(path=_method(match), headers=headers)
+            yield RequestMatch(path=_grpc_path_match(match), headers=headers)
             continue
         path = PathMatch(value=match.path.value, kind=PATHS[match.path.type])
         if path.kind == "prefix":
             path = PathMatch(value=path.value.rstrip("/") or "/")
-        query = tuple(_text(one) for one in match.query_params)
+        query = tuple(_text_match(parameter) for parameter in match.query_params)
         yield RequestMatch(path=path, method=match.method, headers=headers, query=query)
-    if not found:
+    if not has_matches:
         yield RequestMatch()
 
 
-def _text(match: ValueMatch, *, lower: bool = False) -> TextMatch:
+def _text_match(match: ValueMatch, *, lower: bool = False) -> TextMatch:
     return TextMatch(name=match.name.lower() if lower else match.name, value=match.value, kind=MATCH_TYPES[match.type])
 
 
-def _method(match: GRPCRouteMatch) -> PathMatch:
-    """GRPC's path is /SERVICE/METHOD."""
-    wanted = match.method
-    if wanted is None:
+def _grpc_path_match(match: GRPCRouteMatch) -> PathMatch:
+    """Translate a gRPC method match into a match on the path /SERVICE/METHOD."""
+    method_match = match.method
+    if method_match is None:
         return PathMatch()
-    if wanted.type == "RegularExpression" or not wanted.service:
-        service, method = wanted.service or "[^/]+", wanted.method or "[^/]+"
+    if method_match.type == "RegularExpression" or not method_match.service:
+        service, method = method_match.service or "[^/]+", method_match.method or "[^/]+"
         return PathMatch(value=f"/{service}/{method}", kind="regex")
-    if wanted.method:
-        return PathMatch(value=f"/{wanted.service}/{wanted.method}", kind="exact")
-    return PathMatch(value=f"/{wanted.service}")
+    if method_match.method:
+        return PathMatch(value=f"/{method_match.service}/{method_match.method}", kind="exact")
+    return PathMatch(value=f"/{method_match.service}")
 
 
-def _unreadable(match: RequestMatch, expressions: Expressions) -> str:
-    """Why an expression cannot be read."""
+def _regex_problem(match: RequestMatch, expressions: Expressions) -> str:
+    """Return why one of a match's regular expressions is unusable, or ""."""
     texts = [match.path.value] if match.path.kind == "regex" else []
-    texts += [one.value for one in (*match.headers, *match.query) if one.kind == "regex"]
-    return next((f"{text!r}: {why}" for text in texts if (why := expressions.problem(text))), "")
+    texts += [text_match.value for text_match in (*match.headers, *match.query) if text_match.kind == "regex"]
+    return next((f"{text!r}: {message}" for text in texts if (message := expressions.problem(text))), "")
 
 
 # --- filters --------------------------------------------------------------------------------------------------------
 
 
-def _filtered(route: Route, one: Filter, kind: str, namespace: str, references: References, found: Rules) -> Route:
-    if one.request_header_modifier is not None:
-        return replace(route, request_headers=_changes(one.request_header_modifier))
-    if one.response_header_modifier is not None:
-        return replace(route, response_headers=_changes(one.response_header_modifier))
-    if one.request_redirect is not None:
-        return replace(route, redirect=_redirect(one.request_redirect))
-    if one.url_rewrite is not None:
-        return replace(route, rewrite=_rewrite(one.url_rewrite))
-    if one.cors is not None:
-        return replace(route, cors=_cors(one.cors))
-    if one.request_mirror is not None:
+def _apply_filter(
+    route: Route, route_filter: Filter, kind: str, namespace: str, references: References, result: Rules
+) -> Route:
+    if route_filter.request_header_modifier is not None:
+        return replace(route, request_headers=_changes(route_filter.request_header_modifier))
+    if route_filter.response_header_modifier is not None:
+        return replace(route, response_headers=_changes(route_filter.response_header_modifier))
+    if route_filter.request_redirect is not None:
+        return replace(route, redirect=_redirect(route_filter.request_redirect))
+    if route_filter.url_rewrite is not None:
+        return replace(route, rewrite=_rewrite(route_filter.url_rewrite))
+    if route_filter.cors is not None:
+        return replace(route, cors=_cors(route_filter.cors))
+    if route_filter.request_mirror is not None:
         try:
-            strict = References(references.lookup, references.grants, references.policies)  # copies come from the proxy
-            mirror = _mirror(one.request_mirror, strict.backend(one.request_mirror.backend_ref, kind, namespace))
+            # The proxy itself sends mirrored requests, so consumer routes need a grant too.
+            strict = References(references.lookup, references.grants, references.policies)
+            mirror = _mirror(
+                route_filter.request_mirror, strict.backend(route_filter.request_mirror.backend_ref, kind, namespace)
+            )
         except Problem as problem:
-            found.unresolved.append(problem)
+            result.unresolved.append(problem)
             return route
         return replace(route, mirrors=(*route.mirrors, mirror))
-    found.refused.append(Problem("UnsupportedValue", f"filters of type {one.type} are not supported"))
-    return replace(route, status=500)  # whatever it was to do is not done, so the request must not pass
+    result.refused.append(Problem("UnsupportedValue", f"filters of type {route_filter.type} are not supported"))
+    return replace(route, status=500)  # fail the request rather than skip the filter
 
 
 def _changes(header_filter: HeaderFilter) -> HeaderChanges:
     return HeaderChanges(
-        set=tuple((one.name, one.value) for one in header_filter.set),
-        add=tuple((one.name, one.value) for one in header_filter.add),
+        set=tuple((header.name, header.value) for header in header_filter.set),
+        add=tuple((header.name, header.value) for header in header_filter.add),
         remove=header_filter.remove,
     )
 
 
 def _path(modifier: PathModifier | None) -> tuple[str, str | None]:
-    """The whole path, or what takes the place of the prefix."""
+    """Return the replacement for the full path and the replacement for the prefix. At most one is set."""
     if modifier is None:
         return "", None
     return (
@@ -265,7 +275,7 @@ def _redirect(spec: RedirectFilter) -> Redirect:
 
 
 def at_port(route: Route, scheme: str, port: int, *, same_host_too: bool = False) -> Route:
-    """A redirect to another host goes to the listener's port, unless it names a port or scheme.
+    """Make a redirect to another host use the listener's port, unless it sets its own port or scheme.
 
     Without `same_host_too`, a redirect within the host keeps the port in the request's Host header.
     """
@@ -279,7 +289,7 @@ def at_port(route: Route, scheme: str, port: int, *, same_host_too: bool = False
 
 
 def with_client_certificate(backends: Iterable[Backend], secret: str) -> tuple[Backend, ...]:
-    """The backends, of which those that are reached by TLS are shown a certificate."""
+    """Return the backends, with the client certificate set on those that use TLS."""
     return tuple(
         backend if backend.tls is None else replace(backend, tls=replace(backend.tls, certificate=secret))
         for backend in backends

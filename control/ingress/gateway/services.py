@@ -25,7 +25,7 @@ from steersman_common.inspections import DEFAULT_PORTS
 def attach(
     route: HTTPRoute | GRPCRoute, lookup: Lookup, labels: Labels
 ) -> Iterator[tuple[RouteAttachment, dict[str, int]]]:
-    """The route at each Service that it names, and the tables that it belongs to there, with their ports."""
+    """Yield the route's attachment to each parent Service, with the mesh tables that it belongs to and their ports."""
     for parent in route.spec.parent_refs:
         if (parent.group, parent.kind) != ("", "Service"):
             continue
@@ -36,7 +36,7 @@ def attach(
 
 
 def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Lookup, labels: Labels) -> dict[str, int]:
-    """Raises Problem."""
+    """Return the parent Service's matching ports by mesh table. Raises Problem."""
     key = f"{parent.namespace or route.namespace}/{parent.name}"
     service: Service | None = lookup("Service", key)
     if service is None:
@@ -45,7 +45,7 @@ def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Looku
         raise Problem(
             "NotInMesh", f"the Service is not in the mesh: label it or its namespace {mesh.LABEL}={mesh.ENABLED}"
         )
-    ports = [one.port for one in service.spec.ports if one.protocol == "TCP" and parent.port in (0, one.port)]
+    ports = [port.port for port in service.spec.ports if port.protocol == "TCP" and parent.port in (0, port.port)]
     if not ports:
         raise Problem("NoMatchingParent", f"Service {key} has no TCP port {parent.port}")
     consumer = route.namespace if service.namespace != route.namespace else ""
@@ -53,7 +53,7 @@ def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Looku
 
 
 def consumed(route: HTTPRoute | GRPCRoute) -> frozenset[str]:
-    """The Service that a route may use as a backend without a ReferenceGrant: its only parent."""
+    """Return the Service that a route may use as a backend without a ReferenceGrant: its parent, if it has only one."""
     parents = {
         (parent.group, parent.kind, f"{parent.namespace or route.namespace}/{parent.name}")
         for parent in route.spec.parent_refs
@@ -62,13 +62,15 @@ def consumed(route: HTTPRoute | GRPCRoute) -> frozenset[str]:
 
 
 def rules_of(route: HTTPRoute | GRPCRoute, routes: list[Route], port: int) -> Iterator[Rule]:
-    """Its rules, for whatever name a client has for the Service."""
-    for index, one in enumerate(routes):
-        made = replace(_redirecting(one, port), backends=tuple(map(_as_the_client_speaks, one.backends)))
-        yield Rule(ALL, made, rank(made.match, route.metadata.creation_timestamp, route.key, index), route)
+    """Yield a route's mesh rules. They match every host, because clients may use any name for the Service."""
+    for index, translated in enumerate(routes):
+        mesh_route = replace(
+            _with_redirect_port(translated, port), backends=tuple(map(_mesh_backend, translated.backends))
+        )
+        yield Rule(ALL, mesh_route, rank(mesh_route.match, route.metadata.creation_timestamp, route.key, index), route)
 
 
-def _redirecting(route: Route, port: int) -> Route:
+def _with_redirect_port(route: Route, port: int) -> Route:
     """The mesh has no route script that could remove the Service's port from a redirect, so the port is replaced."""
     redirect = route.redirect
     if (
@@ -80,5 +82,5 @@ def _redirecting(route: Route, port: int) -> Route:
     return at_port(route, "http", port)
 
 
-def _as_the_client_speaks(backend: Backend) -> Backend:
+def _mesh_backend(backend: Backend) -> Backend:
     return replace(backend, protocol=backend.protocol or "client", near=True) if backend.service else backend

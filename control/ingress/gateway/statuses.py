@@ -1,7 +1,7 @@
 """Builds the statuses of Gateway API objects, with the conditions and reasons of the specification.
 
-Each function returns a whole status whose conditions have no times; `changed` adds them, joins what other controllers
-wrote, and leaves out what says nothing new.
+Each function returns a complete status without transition times. `changed` adds the times, merges in other controllers'
+entries, and drops the statuses that are already up to date.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from control.ingress.gateway.views import (
 )
 
 CONTROLLER: Final = "steersman.io/gateway"
-LISTS: Final = ("parents", "ancestors")  # which controllers share
+SHARED_LISTS: Final = ("parents", "ancestors")  # status lists that several controllers write to
 Status = tuple[GatewayObject, dict[str, Any]]
 
 
@@ -36,14 +36,14 @@ def class_status(*, has_pool: bool) -> dict[str, Any]:
     }
 
 
-# --- the statuses of what attaches ----------------------------------------------------------------------------------
+# --- routes and policies ---
 
 
 def route_status(attached: Iterable[RouteAttachment], rules: Rules, all_refused: bool = False) -> dict[str, Any]:
-    """Our entries of `parents`; `changed` joins them with others'."""
+    """Return a route's status with only this controller's entries in `parents`."""
     parents = []
-    for one in attached:
-        problem = one.problem
+    for attachment in attached:
+        problem = attachment.problem
         if problem is None and rules.refused and (all_refused or not rules.routes):
             problem = rules.refused[0]
         conditions = [
@@ -55,12 +55,14 @@ def route_status(attached: Iterable[RouteAttachment], rules: Rules, all_refused:
         if problem is None and rules.refused:
             message = f"Dropped Rule: {rules.refused[0].message}"
             conditions.append(condition("PartiallyInvalid", True, rules.refused[0].reason, message))
-        parents.append({"parentRef": _parent(one.parent), "controllerName": CONTROLLER, "conditions": conditions})
+        parents.append(
+            {"parentRef": _parent(attachment.parent), "controllerName": CONTROLLER, "conditions": conditions}
+        )
     return {"parents": parents}
 
 
 def _parent(parent: ParentReference) -> dict[str, Any]:
-    """As the API keeps it, with its defaults."""
+    """Return a parentRef as the API stores it, with its defaults."""
     reference = {
         "group": parent.group,
         "kind": parent.kind,
@@ -69,10 +71,12 @@ def _parent(parent: ParentReference) -> dict[str, Any]:
         "sectionName": parent.section_name,
         "port": parent.port,
     }
-    return {name: value for name, value in reference.items() if value or name == "group"}  # "" is that of Services
+    return {name: value for name, value in reference.items() if value or name == "group"}  # "" is the core group
 
 
-def policy_status(policy: BackendTLSPolicy, references: References, users: Mapping[str, set[str]]) -> dict[str, Any]:
+def policy_status(
+    policy: BackendTLSPolicy, references: References, gateways_by_service: Mapping[str, set[str]]
+) -> dict[str, Any]:
     services = [f"{policy.namespace}/{target.name}" for target in policy.spec.target_refs]
     try:
         references.policy(policy)
@@ -83,20 +87,23 @@ def policy_status(policy: BackendTLSPolicy, references: References, users: Mappi
         accepted = condition("Accepted", False, "NoValidCACertificate", problem.message)
     sections = {(key, target.section_name) for key, target in zip(services, policy.spec.target_refs, strict=True)}
     for key, section in sections:
-        held = references.policies.get(key, ())
-        first = next(
+        policies = references.policies.get(key, ())
+        oldest = next(
             (
-                one
-                for one in held
-                if any((one.namespace + "/" + t.name, t.section_name) == (key, section) for t in one.spec.target_refs)
+                other
+                for other in policies
+                if any(
+                    (other.namespace + "/" + target.name, target.section_name) == (key, section)
+                    for target in other.spec.target_refs
+                )
             ),
             policy,
         )
-        if first is not policy:
+        if oldest is not policy:
             accepted = condition(
-                "Accepted", False, "Conflicted", f"the older BackendTLSPolicy {first.name} has the same target"
+                "Accepted", False, "Conflicted", f"the older BackendTLSPolicy {oldest.name} has the same target"
             )
-    gateways = sorted({gateway for key in services for gateway in users.get(key, ())})
+    gateways = sorted({gateway for key in services for gateway in gateways_by_service.get(key, ())})
     ancestors = []
     for key in gateways:
         namespace, _, name = key.partition("/")
@@ -106,26 +113,26 @@ def policy_status(policy: BackendTLSPolicy, references: References, users: Mappi
     return {"ancestors": ancestors}
 
 
-# --- what is to be written ------------------------------------------------------------------------------------------
+# --- status updates ---
 
 
 def changed(statuses: Iterable[Status], now: str) -> Iterator[Status]:
-    """The statuses that differ from what the objects have, with their times."""
-    for obj, wanted in statuses:
-        held, whole = obj.status, {}
-        for name, value in wanted.items():
+    """Yield the statuses that need to be written, with their transition times."""
+    for obj, desired in statuses:
+        current, status = obj.status, {}
+        for name, value in desired.items():
             if name == "conditions":
-                whole[name] = dated(value, held.get(name, ()), obj.metadata.generation, now)
+                status[name] = dated(value, current.get(name, ()), obj.metadata.generation, now)
             elif name == "listeners":
-                whole[name] = _dated_each(value, held.get(name, ()), obj, now, lambda one: one["name"])
-            elif name in LISTS:
-                others = [one for one in held.get(name, ()) if one.get("controllerName") != CONTROLLER]
-                ours = [one for one in held.get(name, ()) if one.get("controllerName") == CONTROLLER]
-                whole[name] = others + _dated_each(value, ours, obj, now, _reference)
+                status[name] = _dated_each(value, current.get(name, ()), obj, now, lambda entry: entry["name"])
+            elif name in SHARED_LISTS:
+                other_entries = [entry for entry in current.get(name, ()) if entry.get("controllerName") != CONTROLLER]
+                own_entries = [entry for entry in current.get(name, ()) if entry.get("controllerName") == CONTROLLER]
+                status[name] = other_entries + _dated_each(value, own_entries, obj, now, _reference)
             else:
-                whole[name] = value
-        if any(not same(value, held.get(name, _absent(value))) for name, value in whole.items()):
-            yield obj, whole
+                status[name] = value
+        if any(not same(value, current.get(name, _absent(value))) for name, value in status.items()):
+            yield obj, status
 
 
 def _reference(entry: Mapping[str, Any]) -> Any:
@@ -133,27 +140,27 @@ def _reference(entry: Mapping[str, Any]) -> Any:
 
 
 def _absent(value: Any) -> Any:
-    """The value that an absent field stands for."""
+    """Return the value that an absent field stands for."""
     return 0 if isinstance(value, int) else []
 
 
 def _dated_each(
-    wanted: Iterable[dict[str, Any]],
-    held: Iterable[Mapping[str, Any]],
+    desired: Iterable[dict[str, Any]],
+    current: Iterable[Mapping[str, Any]],
     obj: GatewayObject,
     now: str,
     key: Callable[[Any], Any],
 ) -> list[dict[str, Any]]:
-    before = [(key(one), one["conditions"]) for one in held]
+    old_conditions = [(key(entry), entry["conditions"]) for entry in current]
     return [
         {
-            **one,
+            **entry,
             "conditions": dated(
-                one["conditions"],
-                next((old for name, old in before if name == key(one)), ()),
+                entry["conditions"],
+                next((old for name, old in old_conditions if name == key(entry)), ()),
                 obj.metadata.generation,
                 now,
             ),
         }
-        for one in wanted
+        for entry in desired
     ]

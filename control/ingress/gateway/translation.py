@@ -15,7 +15,7 @@ from control.ingress.gateway import gatewaystatus, isolation, portassignment, ro
 from control.ingress.gateway.addresses import SHARED_ADDRESS, Addressing, OwnAddress, has_own_address
 from control.ingress.gateway.attachment import Owner, RouteAttachment, attach
 from control.ingress.gateway.isolation import ListenerDomains
-from control.ingress.gateway.listeners import Labels, ListenerState, admits, by_gateway, examine, ordered
+from control.ingress.gateway.listeners import Labels, ListenerState, admits, by_gateway, ordered, validate_listeners
 from control.ingress.gateway.portassignment import Assignment, Claims
 from control.ingress.gateway.references import INVALID_BACKEND, Lookup, Problem, References, by_service
 from control.ingress.gateway.statuses import CONTROLLER, Status, changed, class_status, policy_status, route_status
@@ -52,13 +52,13 @@ class GatewayInputs:
     """The input of a translation.
 
     Attributes:
-        objects: those of the Gateway API, by their views.
-        lookup: any other object by kind and "namespace/name".
-        labels: of the namespaces.
-        addressing: where the proxies are reached.
-        claims: ports that Ingresses have, and what they carry.
+        objects: the Gateway API objects, by view class.
+        lookup: returns any other object by kind and "namespace/name".
+        labels: the labels of each namespace.
+        addressing: the addresses at which the proxies are reachable.
+        claims: the ports that Ingresses use, and their protocols.
         port_users: `Assignment.users` of the previous translation.
-        refusals: what is not served of each object, by kind and key, because of another namespace's claims.
+        refusals: each object's claims that conflict with another namespace's, by kind and key.
     """
 
     objects: Mapping[type[GatewayObject], Sequence[Any]]
@@ -70,7 +70,7 @@ class GatewayInputs:
     refusals: Mapping[tuple[str, str], Refusal] = field(default_factory=dict)
 
     def all(self, kind: type[GatewayObject]) -> Sequence[Any]:
-        """The objects of a kind, the older first."""
+        """Return the objects of a kind, oldest first."""
         return ordered(self.objects.get(kind, ()))
 
 
@@ -79,15 +79,16 @@ class Outcome:
     """The result of a translation.
 
     Attributes:
-        tables: rules by the table that they belong to.
-        statuses: those that are to be written, whole.
-        claims: for the rules, and for the ports that have certificates or pass connections through.
-        assignment: who has which port.
-        gateways: those whose class exists, ours or not. A Gateway keeps its Service while its class is missing.
+        tables: the rules of each route table.
+        statuses: the complete statuses that need to be written.
+        claims: the claims for the rules, certificates and passthrough domains.
+        assignment: the users of each port.
+        gateways: all Gateways whose class exists, including other controllers'. A Gateway keeps its Service while its
+            class is missing.
         own: the Gateways that get a Service for an address of their own, by key.
         isolated: the listeners of those Gateways, by table.
-        sharing: Gateways whose routes also answer for others unasked, each with a message.
-        listeners: all of them, also those that do not serve.
+        sharing: the Gateways that share routes with others without having opted in, each with a message.
+        listeners: all listeners, including those that do not serve.
     """
 
     tables: dict[str, list[Rule]] = field(default_factory=dict)
@@ -103,23 +104,28 @@ class Outcome:
 
 
 class Translator:
-    """Remembers the rules of each route for as long as nothing changes that they were made from."""
+    """Translates Gateway API objects. Each route's rules are cached until the route or one of its dependencies changes."""
 
     def __init__(self) -> None:
         self._rules: dict[str, _CachedRules] = {}
 
-    def translate(self, world: GatewayInputs, now: str) -> Outcome:
-        """Everything as it is now."""
-        known_classes = {gateway_class.name for gateway_class in world.all(GatewayClass)}
-        outcome = Outcome(gateways=[one for one in world.all(Gateway) if one.spec.gateway_class_name in known_classes])
-        classes = {one.name for one in world.all(GatewayClass) if one.spec.controller_name == CONTROLLER}
-        gateways = [one for one in outcome.gateways if one.spec.gateway_class_name in classes]
-        grants = tuple(world.all(ReferenceGrant))
-        references = References(world.lookup, grants, by_service(world.all(BackendTLSPolicy)))
-        owners, sets = _owners(gateways, world, references)
+    def translate(self, inputs: GatewayInputs, now: str) -> Outcome:
+        known_classes = {gateway_class.name for gateway_class in inputs.all(GatewayClass)}
+        outcome = Outcome(
+            gateways=[gateway for gateway in inputs.all(Gateway) if gateway.spec.gateway_class_name in known_classes]
+        )
+        classes = {
+            gateway_class.name
+            for gateway_class in inputs.all(GatewayClass)
+            if gateway_class.spec.controller_name == CONTROLLER
+        }
+        gateways = [gateway for gateway in outcome.gateways if gateway.spec.gateway_class_name in classes]
+        grants = tuple(inputs.all(ReferenceGrant))
+        references = References(inputs.lookup, grants, by_service(inputs.all(BackendTLSPolicy)))
+        owners, sets = _owners(gateways, inputs, references)
         listeners = outcome.listeners = [entry for entries in owners.values() for entry in entries]
         outcome.assignment = portassignment.assign(
-            listeners, world.claims, world.port_users, world.addressing.proxy_ports
+            listeners, inputs.claims, inputs.port_users, inputs.addressing.proxy_ports
         )
         outcome.isolated = isolation.by_table(listeners)
         outcome.own = {
@@ -127,45 +133,54 @@ class Translator:
             for entry in listeners
             if entry.own is not None and gatewaystatus.refusal(entry.gateway) is None
         }
-        users: dict[str, set[str]] = {}  # Service -> Gateways whose routes lead there
-        of_classes = class_status(has_pool=world.addressing.has_pool)
-        statuses: list[Status] = [(one, of_classes) for one in world.all(GatewayClass) if one.name in classes]
-        kept = {}
+        gateways_by_service: dict[str, set[str]] = {}
+        shared_class_status = class_status(has_pool=inputs.addressing.has_pool)
+        statuses: list[Status] = [
+            (gateway_class, shared_class_status)
+            for gateway_class in inputs.all(GatewayClass)
+            if gateway_class.name in classes
+        ]
+        new_cache = {}
         for kind in (HTTPRoute, GRPCRoute):
-            for route in world.all(kind):
-                attached = list(attach(route, owners, world.labels))
+            for route in inputs.all(kind):
+                attached = list(attach(route, owners, inputs.labels))
                 key = f"{kind.KIND}/{route.key}"
-                held = self._rules.get(key)
+                cached = self._rules.get(key)
                 try:
-                    made = _cached_rules(held, route, references)
+                    translated = _cached_rules(cached, route, references)
                 except Exception:
                     log.exception("cannot translate %s: keeping its previous configuration", key)
-                    if held is None:
+                    if cached is None:
                         continue
-                    made = held
-                kept[key] = made
-                _place(route, attached, made.rules, references, outcome)
-                for one, tables in services.attach(route, world.lookup, world.labels):
-                    attached.append(one)
+                    translated = cached
+                new_cache[key] = translated
+                _add_rules(route, attached, translated.rules, references, outcome)
+                for attachment, tables in services.attach(route, inputs.lookup, inputs.labels):
+                    attached.append(attachment)
                     for table, port in tables.items():
-                        outcome.tables.setdefault(table, []).extend(services.rules_of(route, made.rules.routes, port))
-                _note_users(route, attached, users)
-                statuses.append((route, _route_status(route, attached, made.rules, world)))
-        self._rules = kept
-        plain = _PassthroughRoutes(references, outcome)
-        for plain_kind in (TLSRoute, TCPRoute, UDPRoute):
-            for route in world.all(plain_kind):
-                attached = list(attach(route, owners, world.labels))
-                rules = plain.place(route, attached)
-                _note_users(route, attached, users)
-                statuses.append((route, _route_status(route, attached, rules, world)))
+                        outcome.tables.setdefault(table, []).extend(
+                            services.rules_of(route, translated.rules.routes, port)
+                        )
+                _record_backend_gateways(route, attached, gateways_by_service)
+                statuses.append((route, _route_status(route, attached, translated.rules, inputs)))
+        self._rules = new_cache
+        passthrough = _PassthroughRoutes(references, outcome)
+        for passthrough_kind in (TLSRoute, TCPRoute, UDPRoute):
+            for route in inputs.all(passthrough_kind):
+                attached = list(attach(route, owners, inputs.labels))
+                rules = passthrough.add(route, attached)
+                _record_backend_gateways(route, attached, gateways_by_service)
+                statuses.append((route, _route_status(route, attached, rules, inputs)))
         for entry in listeners:
-            _open_http(entry, world, outcome)
-        statuses += _gateway_statuses(gateways, owners, world, references, outcome)
+            _open_http(entry, inputs, outcome)
+        statuses += _gateway_statuses(gateways, owners, inputs, references, outcome)
         statuses += [
-            (one, gatewaystatus.set_status(owners.get(("ListenerSet", one.key)), problem)) for one, problem in sets
+            (listener_set, gatewaystatus.set_status(owners.get(("ListenerSet", listener_set.key)), problem))
+            for listener_set, problem in sets
         ]
-        statuses += [(one, policy_status(one, references, users)) for one in world.all(BackendTLSPolicy)]
+        statuses += [
+            (policy, policy_status(policy, references, gateways_by_service)) for policy in inputs.all(BackendTLSPolicy)
+        ]
         outcome.statuses = list(changed(statuses, now))
         return outcome
 
@@ -179,34 +194,38 @@ class _CachedRules:
 
     route: HTTPRoute | GRPCRoute
     context: tuple[Any, ...]
-    seen: dict[tuple[str, str], Any]
+    dependencies: dict[tuple[str, str], Any]
     rules: routes.Rules
 
 
-def _cached_rules(held: _CachedRules | None, route: HTTPRoute | GRPCRoute, references: References) -> _CachedRules:
+def _cached_rules(cached: _CachedRules | None, route: HTTPRoute | GRPCRoute, references: References) -> _CachedRules:
     context = references.grants, references.policies
-    fresh = held is not None and held.route is route and held.context == context
-    if held is not None and fresh and all(references.lookup(*key) is value for key, value in held.seen.items()):
-        return held
-    seen: dict[tuple[str, str], Any] = {}
+    fresh = cached is not None and cached.route is route and cached.context == context
+    if (
+        cached is not None
+        and fresh
+        and all(references.lookup(*key) is value for key, value in cached.dependencies.items())
+    ):
+        return cached
+    dependencies: dict[tuple[str, str], Any] = {}
 
     def lookup(kind: str, key: str) -> Any:
-        found = seen[kind, key] = references.lookup(kind, key)
-        return found
+        obj = dependencies[kind, key] = references.lookup(kind, key)
+        return obj
 
     rules = routes.translate(route, References(lookup, *context, consumed=services.consumed(route)))
-    return _CachedRules(route, context, seen, rules)
+    return _CachedRules(route, context, dependencies, rules)
 
 
-def _place(
+def _add_rules(
     route: HTTPRoute | GRPCRoute,
     attached: Iterable[RouteAttachment],
     rules: routes.Rules,
     references: References,
     outcome: Outcome,
 ) -> None:
-    """Put a route's rules into the tables of the listeners that it reaches, once in each."""
-    places = {
+    """Add a route's rules to the tables of its listeners, once for each table and domain."""
+    listener_by_host = {
         (entry.route_table, domain): entry
         for attachment in attached
         for entry, domains in attachment.listeners
@@ -214,24 +233,24 @@ def _place(
         for domain in domains
         if entry.own is None or outcome.isolated[entry.route_table].listener_of(domain) == entry.domain
     }
-    for (table, domain), entry in places.items():
+    for (table, domain), entry in listener_by_host.items():
         source = Source(route, entry.source.gateways)
         certificate = references.client_certificate(entry.gateway)
-        members = outcome.tables.setdefault(table, [])
+        table_rules = outcome.tables.setdefault(table, [])
         for index, translated in enumerate(rules.routes):
             served = routes.at_port(translated, entry.scheme, entry.listener.port, same_host_too=entry.own is not None)
             if certificate and isinstance(certificate, str):
                 served = replace(served, backends=routes.with_client_certificate(served.backends, certificate))
-            place = rank(served.match, route.metadata.creation_timestamp, route.key, index)
-            claim = Claim(source, ROUTE, (table,), domain, match=served.match, precedence=place[:TIE_BREAKERS])
-            members.append(Rule(domain, served, place, route, claim))
+            rule_rank = rank(served.match, route.metadata.creation_timestamp, route.key, index)
+            claim = Claim(source, ROUTE, (table,), domain, match=served.match, precedence=rule_rank[:TIE_BREAKERS])
+            table_rules.append(Rule(domain, served, rule_rank, route, claim))
             outcome.claims.append(claim)
 
 
 def _route_status(
-    route: AnyRoute, attached: Iterable[RouteAttachment], rules: routes.Rules, world: GatewayInputs
+    route: AnyRoute, attached: Iterable[RouteAttachment], rules: routes.Rules, inputs: GatewayInputs
 ) -> dict[str, Any]:
-    if (refusal := world.refusals.get((route.KIND, route.key))) is None:
+    if (refusal := inputs.refusals.get((route.KIND, route.key))) is None:
         return route_status(attached, rules)
     problem = Problem("HostnameConflict", next(iter(refusal.messages.values())))
     return route_status(
@@ -239,37 +258,39 @@ def _route_status(
     )
 
 
-def _note_users(route: AnyRoute, attached: Iterable[RouteAttachment], users: dict[str, set[str]]) -> None:
-    """Whose routes lead to which Services: the ancestors of policies about them."""
-    gateways = {entry.gateway.key for one in attached for entry, _ in one.listeners}
+def _record_backend_gateways(
+    route: AnyRoute, attached: Iterable[RouteAttachment], gateways_by_service: dict[str, set[str]]
+) -> None:
+    """Record the route's Gateways for each backend Service. They are the ancestors in a BackendTLSPolicy's status."""
+    gateways = {entry.gateway.key for attachment in attached for entry, _ in attachment.listeners}
     for ref in (ref for rule in route.spec.rules for ref in rule.backend_refs):
         if gateways:
-            users.setdefault(f"{ref.namespace or route.namespace}/{ref.name}", set()).update(gateways)
+            gateways_by_service.setdefault(f"{ref.namespace or route.namespace}/{ref.name}", set()).update(gateways)
 
 
 class _PassthroughRoutes:
-    """Routes for connections that are passed through: of several for one host name, the first is used."""
+    """Adds the ports for TLS, TCP and UDP routes. If several routes have the same hostname, the first wins."""
 
     def __init__(self, references: References, outcome: Outcome) -> None:
         self._references = references
         self._outcome = outcome
 
-    def place(self, route: TLSRoute | TCPRoute | UDPRoute, attached: Iterable[RouteAttachment]) -> routes.Rules:
-        found = routes.Rules()
+    def add(self, route: TLSRoute | TCPRoute | UDPRoute, attached: Iterable[RouteAttachment]) -> routes.Rules:
+        result = routes.Rules()
         backends = []
         for ref in (ref for rule in route.spec.rules[:1] for ref in rule.backend_refs):
             try:
                 backends.append(self._references.backend(ref, route.KIND, route.namespace))
             except Problem as problem:
-                found.unresolved.append(problem)
+                result.unresolved.append(problem)
                 backends.append(replace(INVALID_BACKEND, weight=ref.weight))  # its share of the connections is closed
         weighted = [backend for backend in backends if backend.weight] or [INVALID_BACKEND]
         served = tuple(sorted(weighted, key=lambda backend: not backend.service))  # older agents use the first for UDP
-        for one in attached:
-            for entry, domains in one.listeners:
+        for attachment in attached:
+            for entry, domains in attachment.listeners:
                 if entry.serves:
                     self._open(route, entry, domains, served)
-        return found
+        return result
 
     def _open(
         self, route: AnyRoute, entry: ListenerState, domains: Iterable[str], backends: tuple[Backend, ...]
@@ -292,7 +313,7 @@ class _PassthroughRoutes:
             )
 
 
-def _open_http(entry: ListenerState, world: GatewayInputs, outcome: Outcome) -> None:
+def _open_http(entry: ListenerState, inputs: GatewayInputs, outcome: Outcome) -> None:
     """Add the port of an HTTP or HTTPS listener. If its certificate was refused, its status says so."""
     listener = entry.listener
     if not entry.serves or not entry.carries_http:
@@ -311,7 +332,7 @@ def _open_http(entry: ListenerState, world: GatewayInputs, outcome: Outcome) -> 
     outcome.ports.append(port)
     if entry.terminates:
         outcome.claims.append(Claim(entry.source, CERTIFICATE, (entry.table,), entry.domain, port))
-        refusal = world.refusals.get((entry.owner.KIND, entry.owner.key))
+        refusal = inputs.refusals.get((entry.owner.KIND, entry.owner.key))
         if refusal is not None and (message := refusal.messages.get(f"{entry.table}/{entry.domain}")):
             entry.conflict = Problem("HostnameConflict", message)
 
@@ -322,13 +343,13 @@ def _open_http(entry: ListenerState, world: GatewayInputs, outcome: Outcome) -> 
 def _gateway_statuses(
     gateways: Sequence[Gateway],
     owners: Mapping[Owner, Sequence[ListenerState]],
-    world: GatewayInputs,
+    inputs: GatewayInputs,
     references: References,
     outcome: Outcome,
 ) -> Iterator[Status]:
-    """Also adds to `outcome.sharing`."""
+    """Yield each Gateway's status, and add to `outcome.sharing`."""
     sharing = gatewaystatus.sharing_conditions(
-        gateways, outcome.listeners, world.claims, has_pool=world.addressing.has_pool
+        gateways, outcome.listeners, inputs.claims, has_pool=inputs.addressing.has_pool
     )
     serving_sets = {
         (entry.gateway.key, entry.owner.key)
@@ -337,35 +358,40 @@ def _gateway_statuses(
     }
     attached_sets = Counter(key for key, _ in serving_sets)
     for gateway in gateways:
-        shares = sharing[gateway.key]
+        sharing_condition = sharing[gateway.key]
         is_intended = gateway.metadata.annotations.get(SHARED_ADDRESS) == "true"
-        if shares["reason"] == gatewaystatus.ROUTES_SHARED and not is_intended:
-            outcome.sharing.append((gateway, shares["message"]))
+        if sharing_condition["reason"] == gatewaystatus.ROUTES_SHARED and not is_intended:
+            outcome.sharing.append((gateway, sharing_condition["message"]))
         entries, sets = owners["Gateway", gateway.key], attached_sets[gateway.key]
-        yield gateway, gatewaystatus.gateway_status(gateway, entries, sets, world.addressing, references, shares)
+        yield (
+            gateway,
+            gatewaystatus.gateway_status(gateway, entries, sets, inputs.addressing, references, sharing_condition),
+        )
 
 
 def _owners(
-    gateways: Iterable[Gateway], world: GatewayInputs, references: References
+    gateways: Iterable[Gateway], inputs: GatewayInputs, references: References
 ) -> tuple[dict[Owner, list[ListenerState]], list[tuple[ListenerSet, Problem | None]]]:
-    """The listeners by owner, and the ListenerSets of our Gateways with why one may not have any."""
+    """Return the listeners by owner, and each of the Gateways' ListenerSets with the reason if it is not allowed."""
     owners: dict[Owner, list[ListenerState]] = {}
-    found: list[tuple[ListenerSet, Problem | None]] = []
+    listener_sets: list[tuple[ListenerSet, Problem | None]] = []
     by_parent: dict[str, list[ListenerSet]] = {}
-    for key, one in by_gateway(world.all(ListenerSet)):
-        by_parent.setdefault(key, []).append(one)
+    for key, listener_set in by_gateway(inputs.all(ListenerSet)):
+        by_parent.setdefault(key, []).append(listener_set)
     for gateway in gateways:
         allowed = []
-        for one in by_parent.get(gateway.key, ()):
-            admitted = admits(gateway.spec.allowed_listeners.namespaces, one.namespace, gateway.namespace, world.labels)
-            why = "the parent Gateway's allowedListeners do not allow ListenerSets from this namespace"
-            found.append((one, None if admitted else Problem("NotAllowed", why)))
+        for listener_set in by_parent.get(gateway.key, ()):
+            admitted = admits(
+                gateway.spec.allowed_listeners.namespaces, listener_set.namespace, gateway.namespace, inputs.labels
+            )
+            message = "the parent Gateway's allowedListeners do not allow ListenerSets from this namespace"
+            listener_sets.append((listener_set, None if admitted else Problem("NotAllowed", message)))
             if admitted:
-                allowed.append(one)
+                allowed.append(listener_set)
         owners["Gateway", gateway.key] = []
-        for one in allowed:
-            owners["ListenerSet", one.key] = []
-        own = OwnAddress(gateway) if has_own_address(gateway, world.addressing) else None
-        for entry in examine(gateway, allowed, references, own):
+        for listener_set in allowed:
+            owners["ListenerSet", listener_set.key] = []
+        own = OwnAddress(gateway) if has_own_address(gateway, inputs.addressing) else None
+        for entry in validate_listeners(gateway, allowed, references, own):
             owners[entry.owner.KIND, entry.owner.key].append(entry)
-    return owners, found
+    return owners, listener_sets

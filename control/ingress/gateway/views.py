@@ -15,7 +15,7 @@ Condition = dict[str, Any]
 
 
 class Reference(View, frozen=True):
-    """A reference to an object; what it refers to without `group` and `kind` depends on where it appears."""
+    """A reference to an object. The defaults for `group` and `kind` depend on the field that contains it."""
 
     name: str
     group: str | None = None
@@ -117,7 +117,7 @@ class GatewaySpec(View, frozen=True):
 
 
 class GatewayObject(KubeObject, frozen=True):
-    """Any of them. `status` is as it was written: it is compared and joined, not read."""
+    """The base of all Gateway API kinds. `status` stays raw JSON, because it is only compared and merged."""
 
     API_VERSION: ClassVar[str] = API_VERSION
 
@@ -234,7 +234,7 @@ class PathMatch(View, frozen=True):
 
 
 class ValueMatch(View, frozen=True):
-    """Of a header or query parameter."""
+    """A match on a header or query parameter."""
 
     name: str
     value: str = ""
@@ -313,7 +313,7 @@ class GRPCRoute(GatewayObject, frozen=True):
 
 
 class PlainRule(View, frozen=True):
-    """A rule for connections that are passed through."""
+    """A rule of a TLSRoute, TCPRoute or UDPRoute."""
 
     name: str = ""
     backend_refs: tuple[BackendRef, ...] = ()
@@ -321,7 +321,7 @@ class PlainRule(View, frozen=True):
 
 class PlainRouteSpec(View, frozen=True):
     parent_refs: tuple[ParentReference, ...] = ()
-    hostnames: tuple[str, ...] = ()  # of a TLSRoute
+    hostnames: tuple[str, ...] = ()  # TLSRoute only
     rules: tuple[PlainRule, ...] = ()
 
 
@@ -348,7 +348,7 @@ class UDPRoute(GatewayObject, frozen=True):
 
 AnyRoute = HTTPRoute | GRPCRoute | TLSRoute | TCPRoute | UDPRoute
 
-# --- permissions, and how backends are spoken to --------------------------------------------------------------------
+# --- ReferenceGrant and BackendTLSPolicy ---
 
 
 class GrantFrom(View, frozen=True):
