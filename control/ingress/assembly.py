@@ -26,12 +26,12 @@ def join(
     ownership: Ownership,
     default_certificate: str = "",
 ) -> tuple[Tables, tuple[Port, ...]]:
-    """The rules of each table, and the ports. The older Ingresses come first."""
+    """Return the rules of each table, and the ports. `translated` must be sorted oldest first."""
     if ownership.conflicts:
         translated = [_granted(ingress, ownership) for ingress in translated]
     tables, ingress_ports = ingresses.join(translated, default_certificate)
-    for name, members in gateways.tables.items():
-        tables.setdefault(name, []).extend(rule for rule in members if ownership.serves(rule.claim))
+    for name, table_rules in gateways.tables.items():
+        tables.setdefault(name, []).extend(rule for rule in table_rules if ownership.serves(rule.claim))
     tables |= {name: [] for name in gateways.isolated if name not in tables}
     taken = ports_taken_from_ingresses(gateways)
     ports = [port for port in ingress_ports if port.number not in taken]
@@ -39,7 +39,7 @@ def join(
 
 
 def with_client_settings(ports: Iterable[Port], clients: ClientSettings) -> tuple[Port, ...]:
-    """The global settings apply to the ports 80 and 443, whoever uses them."""
+    """Apply the global client settings to ports 80 and 443, whether Ingresses or Gateways use them."""
     return tuple(
         changed(port, clients=clients) if port.public_number in ingresses.PORTS and port.protocol == "TCP" else port
         for port in ports
@@ -47,11 +47,11 @@ def with_client_settings(ports: Iterable[Port], clients: ClientSettings) -> tupl
 
 
 def ports_taken_from_ingresses(gateways: Outcome) -> list[int]:
-    """Those of the ports 80 and 443 that a Gateway uses for another protocol."""
+    """Return the Ingress ports (80 and 443) that a Gateway uses for another protocol."""
     return [
         number
-        for number, carries in ingresses.PORTS.items()
-        if gateways.assignment.users.get(f"TCP/{number}", carries) != carries
+        for number, protocol in ingresses.PORTS.items()
+        if gateways.assignment.users.get(f"TCP/{number}", protocol) != protocol
     ]
 
 
@@ -61,7 +61,9 @@ def hosts(
     reserved: Iterable[str],
     isolated: Mapping[str, ListenerDomains],
 ) -> dict[str, tuple[Route, ...]]:
-    """The routes of each host, by "table/domain". A reserved host or a listener's is there even if it has no rules."""
+    """Return each host's routes, by "table/domain". Reserved hosts and listeners' hosts are included even without
+    rules.
+    """
 
     def inherits(table: str, domain: str, rule: rules.Rule) -> bool:
         listeners = isolated.get(table)
@@ -70,10 +72,12 @@ def hosts(
         return rule.claim is None or ownership.inherits(table, domain, rule.claim)
 
     by_key = {}
-    for name, members in tables.items():
+    for name, table_rules in tables.items():
         listeners = isolated.get(name)
-        always = () if mesh.is_table(name) else (*reserved, *(listeners.domains if listeners is not None else ()))
-        for domain, routes in rules.table(members, partial(inherits, name), always).items():
+        required_domains = (
+            () if mesh.is_table(name) else (*reserved, *(listeners.domains if listeners is not None else ()))
+        )
+        for domain, routes in rules.table(table_rules, partial(inherits, name), required_domains).items():
             by_key[f"{name}/{domain}"] = routes if listeners is None else (*listeners.guard(domain), *routes)
     return by_key
 

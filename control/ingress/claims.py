@@ -58,8 +58,8 @@ class Claim:
     """A route, a canary, a certificate or the TLS passthrough of one domain.
 
     Attributes:
-        tables: where it applies. A port's TLS connections count as its table "https-PORT".
-        subject: the translated certificate or port that is left out if the claim is refused. A rule has its claim.
+        tables: the route tables that it applies to. A port's TLS connections count as the table "https-PORT".
+        subject: the translated certificate or port to drop if the claim is refused. A rule refers to its claim instead.
         precedence: a route's rank, without the parts that only break ties.
         key: identifies the claim across changes of its object, and across objects of one namespace.
     """
@@ -85,7 +85,7 @@ class Claim:
         return self.source.obj.KIND == "Ingress"
 
     def matches_domain(self, domain: str) -> bool:
-        """Whether it applies to a domain that its own covers. An Ingress's wildcard stands for one label."""
+        """Whether this claim applies to a domain under its wildcard. An Ingress's wildcard matches only one label."""
         one_label = self.of_ingress and self.domain.startswith("*.")
         return not one_label or domain.partition(".")[2] == self.domain[2:]
 
@@ -116,7 +116,7 @@ class ClaimSet:
         self._by_stem.setdefault(stem, []).append(claim)
 
     def near(self, match: RequestMatch) -> Iterator[Claim]:
-        """At least those that `overlap` a match."""
+        """Yield the claims that may overlap a match. The result can include claims that do not."""
         stem = _paths(match.path).stem.lower()
         for length in range(len(stem)):
             yield from self._by_stem.get(stem[:length], ())
@@ -127,13 +127,13 @@ class ClaimSet:
 
 
 def listed(annotation: str) -> list[str]:
-    """The items of an annotation that lists namespaces, hosts or CIDRs."""
+    """Split an annotation that lists namespaces, hosts or CIDRs."""
     return annotation.replace(",", " ").lower().split()
 
 
 @lru_cache(1 << 15)
 def digest(*parts: object) -> str:
-    """A short name that is the same on every member."""
+    """Return a short hash that is the same on every member."""
     return hashlib.blake2b(msgspec.json.encode(parts), digest_size=10).hexdigest()
 
 
@@ -146,7 +146,7 @@ class _Paths(NamedTuple):
 
 
 def overlap(first: RequestMatch, second: RequestMatch) -> bool:
-    """Whether a request may match both. A regular expression counts as matching all that begins as it does."""
+    """Whether a request may match both. A regular expression is assumed to match every path with its literal prefix."""
     a, b = _paths(first.path), _paths(second.path)
     if a.ignore_case or b.ignore_case:
         a, b = (_Paths(paths.stem.lower(), paths.below and paths.below.lower()) for paths in (a, b))
@@ -155,10 +155,10 @@ def overlap(first: RequestMatch, second: RequestMatch) -> bool:
     if first.method and second.method and first.method != second.method:
         return False
     return not any(
-        mine.name == theirs.name and mine.kind == theirs.kind == "exact" and mine.value != theirs.value
-        for own, other in ((first.headers, second.headers), (first.query, second.query))
-        for mine in own
-        for theirs in other
+        left.name == right.name and left.kind == right.kind == "exact" and left.value != right.value
+        for first_matches, second_matches in ((first.headers, second.headers), (first.query, second.query))
+        for left in first_matches
+        for right in second_matches
     )
 
 

@@ -1,9 +1,9 @@
 """The controller for Ingresses and Gateways. It runs in the leader, watches those objects, sends the proxy
 configuration to the nodes, and writes the objects' status.
 
-Each object is translated when it changes; then conflicts between namespaces are decided, all translations are
-joined, and of the documents those that differ are sent.
-Until all objects are known nothing is sent, and proxies go on with what they have.
+Each object is translated when it changes. The controller then resolves conflicts between namespaces, joins all
+translations, and sends the documents that changed. It sends nothing until its caches have synced, so the proxies keep
+their current configuration until then.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ log = logging.getLogger(__name__)
 
 RESTART_DELAY_S: Final = 1.0
 SERVICE_RETRY_S: Final = 5.0  # until a Gateway's Service that could not be written is tried again
-DEBOUNCE_S: Final = 0.005  # changes that come together are one
+DEBOUNCE_S: Final = 0.005  # batches changes that arrive together
 WRITES_MAX: Final = 200  # in one call
-NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
+NODE_PAUSE_S = 0.001  # debounce time for node changes, per node, because each update scans all nodes
 
 Tables = Mapping[str, Iterable[rules.Rule]]
 
@@ -85,7 +85,9 @@ async def run_ingress_controller(
 
 
 class IngressController:
-    """Lives as long as this member leads. `has_pool`: LoadBalancer Services get addresses of their own."""
+    """Configures the proxies while this member is the leader. `has_pool`: LoadBalancer Services get their own
+    addresses.
+    """
 
     def __init__(
         self,
@@ -110,15 +112,15 @@ class IngressController:
         self._ingresses: Cache[Ingress] = GuardedCache(client, Ingress)
         self._classes: Cache[IngressClass] = GuardedCache(client, IngressClass)
         self._gateways = GatewayObjects(client, self._changed.set, sleep)
-        self._look = Lookup(feeds)
-        self._secret = partial(self._look, "Secret")
+        self._lookup = Lookup(feeds)
+        self._secret = partial(self._lookup, "Secret")
         self._issuer = (
             Issuer(acme, client, clock, self._secret, self._node_addresses, self._changed.set) if acme else None
         )
         self._translator = Translator()
         self._outcome = Outcome()
         self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
-        self._gateway_services = GatewayServices(self._client, self._look)
+        self._gateway_services = GatewayServices(self._client, self._lookup)
         self._retry = EarliestTimer(self._changed.set)
         self._translations = Translations(self._events, self._changed.set)
         self._hosts: dict[str, tuple[Route, ...]] = {}
@@ -133,11 +135,14 @@ class IngressController:
             cache.subscribe(lambda _old, _new: self._changed.set())
         feeds.on_document_change("Node", self._node_changed)
         feeds.on_document_change("Pod", self._pod_changed)
-        feeds.on_change(self._may_matter)
+        feeds.on_change(self._dependency_changed)
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
         """Handle a node's change. There are many nodes; their statuses change often, their addresses hardly ever."""
-        before, after = ([(one.addresses, one.name) for one in _proxied(filter(None, [node]))] for node in (old, new))
+        before, after = (
+            [(proxy_node.addresses, proxy_node.name) for proxy_node in _proxy_nodes(filter(None, [node]))]
+            for node in (old, new)
+        )
         if before != after:
             self._nodes_changed.at(asyncio.get_running_loop().time() + len(self._feeds.nodes) * NODE_PAUSE_S)
 
@@ -146,13 +151,13 @@ class IngressController:
         if pod is not None and pod.namespace in self._watched_namespaces and (old and old.peer) != (new and new.peer):
             self._changed.set()
 
-    def _may_matter(self, kind: str, key: str | None) -> None:
-        """A Service, Secret, ConfigMap, Namespace or NetworkPolicy changed."""
-        if key is None or kind in ("Namespace", "NetworkPolicy") or (kind, key) in self._look.looked_up:
+    def _dependency_changed(self, kind: str, key: str | None) -> None:
+        """Trigger an update if a changed Service, Secret, ConfigMap, Namespace or NetworkPolicy may affect routing."""
+        if key is None or kind in ("Namespace", "NetworkPolicy") or (kind, key) in self._lookup.looked_up:
             self._changed.set()
 
     async def run(self) -> None:
-        """Follow until cancelled."""
+        """Watch and reconcile until cancelled."""
         async with asyncio.TaskGroup() as group:
             for part in (self._ingresses, self._classes, self._gateways, self._events):
                 group.create_task(part.run())
@@ -160,7 +165,7 @@ class IngressController:
                 group.create_task(self._issuer.run())
             await self._ingresses.synced()
             await self._classes.synced()
-            await self._gateways.looked.wait()
+            await self._gateways.synced.wait()
             await self._feeds.synced()
             self._ledger = self._ledger or await self._ledger_store.load()
             while True:
@@ -182,14 +187,14 @@ class IngressController:
         )
         refusals = reports.refusals(claims, ownership)
         statuses = gateways.statuses
-        if refusals != self._refusals:  # the statuses were made with the previous ones
+        if refusals != self._refusals:  # the statuses were computed with the previous refusals
             self._refusals = refusals
             statuses = self._translate_gateways(addresses, translated).statuses
         tables, ports = assembly.join(
             [ingress for _, ingress in translated], gateways, ownership, settings.default_certificate
         )
         reach = Reach(self._network(), None if previous is None else previous.legacy_backends)
-        tables = {name: [reach.rule(rule) for rule in members] for name, members in tables.items()}
+        tables = {name: [reach.rule(rule) for rule in table_rules] for name, table_rules in tables.items()}
         ports = reach.ports(ports, claims)
         if self._issuer is not None:
             self._issuer.follow(
@@ -207,12 +212,12 @@ class IngressController:
         await self._write([*self._address_writes(translated, addresses), *map(self._status_write, statuses)])
 
     def _config_map_data(self, key: str) -> Mapping[str, str] | None:
-        config_map: ConfigMap | None = self._look("ConfigMap", key)
+        config_map: ConfigMap | None = self._lookup("ConfigMap", key)
         return config_map.data if config_map is not None else None
 
     def _settings_warnings(self, settings: globalsettings.GlobalSettings) -> Iterator[reports.Report]:
         for problem in settings.problems:
-            yield reports.Report(self._look("ConfigMap", SETTINGS_KEY), reports.NOT_SERVED, problem)
+            yield reports.Report(self._lookup("ConfigMap", SETTINGS_KEY), reports.NOT_SERVED, problem)
 
     def _network(self) -> Network:
         policies: dict[str, list[ParsedNetworkPolicy]] = {}
@@ -226,22 +231,22 @@ class IngressController:
             return [pod.peer for pod in self._feeds.pods.list(namespace) if pod.peer is not None]
 
         namespaces = {namespace.name: namespace.metadata for namespace in self._feeds.documents("Namespace")}
-        return Network(self._look, namespaces, policies, pods)
+        return Network(self._lookup, namespaces, policies, pods)
 
     def _addresses(self) -> tuple[str, ...]:
-        """The shared address of the proxies' Service, or else the nodes' addresses."""
-        self._look.looked_up.add(("Service", proxyservice.KEY))
-        own = proxyservice.addresses(self._feeds.get("Service", proxyservice.KEY))
-        nodes = (_address(node, "ExternalIP", "InternalIP") for node in _proxied(self._feeds.nodes.list()))
-        return own or tuple(sorted(address for address in nodes if address))
+        """Return the shared address of the proxies' Service, or else the nodes' addresses."""
+        self._lookup.looked_up.add(("Service", proxyservice.KEY))
+        service_addresses = proxyservice.addresses(self._feeds.get("Service", proxyservice.KEY))
+        nodes = (_address(node, "ExternalIP", "InternalIP") for node in _proxy_nodes(self._feeds.nodes.list()))
+        return service_addresses or tuple(sorted(address for address in nodes if address))
 
     def _node_addresses(self) -> list[str]:
-        return sorted(filter(None, (_address(node, "InternalIP") for node in _proxied(self._feeds.nodes.list()))))
+        return sorted(filter(None, (_address(node, "InternalIP") for node in _proxy_nodes(self._feeds.nodes.list()))))
 
     async def _keep_services(self, gateways: Outcome) -> None:
-        nodes = {node.name: _address(node, "InternalIP") for node in _proxied(self._feeds.nodes.list())}
+        nodes = {node.name: _address(node, "InternalIP") for node in _proxy_nodes(self._feeds.nodes.list())}
         try:
-            await self._service.keep(proxyservice.wanted(self._ports or (), nodes))
+            await self._service.keep(proxyservice.desired_objects(self._ports or (), nodes))
         except ApiError as error:
             log.warning("cannot update the Service of the Ingress proxies: %s", error)
         services, problems = self._gateway_services, self._gateway_services.problems
@@ -251,7 +256,7 @@ class IngressController:
         elif problems:
             self._retry.at(asyncio.get_running_loop().time() + SERVICE_RETRY_S)
 
-    # --- what proxies do ---
+    # --- proxy configuration ---
 
     def _served(self) -> list[Ingress]:
         controllers = {ingress_class.name: ingress_class.spec.controller for ingress_class in self._classes.list()}
@@ -261,32 +266,32 @@ class IngressController:
             if served(ingress.spec.ingress_class_name, ingress.metadata.annotations, controllers)
         ]
 
-    def _translate_gateways(self, addresses: tuple[str, ...], found: TranslatedIngresses) -> Outcome:
+    def _translate_gateways(self, addresses: tuple[str, ...], translated: TranslatedIngresses) -> Outcome:
         objects = self._gateways.all()
         if not any(objects.values()):
             return Outcome()
         port_users = self._ledger.ports if self._ledger is not None else {}
         claims = {
-            ("TCP", number): carries
-            for number, carries in ingresses.PORTS.items()
-            if found and port_users.get(f"TCP/{number}", carries) == carries
+            ("TCP", number): protocol
+            for number, protocol in ingresses.PORTS.items()
+            if translated and port_users.get(f"TCP/{number}", protocol) == protocol
         }
-        labels = {one.key: one.metadata.labels for one in self._feeds.documents("Namespace")}
+        labels = {namespace.key: namespace.metadata.labels for namespace in self._feeds.documents("Namespace")}
         nodes = {entry.address for node in self._feeds.nodes.list() for entry in node.addresses}
         proxy_ports = self._ledger.proxy_ports if self._ledger is not None else {}
         addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, self._gateway_services.problems)
-        world = GatewayInputs(objects, self._look, labels, addressing, claims, port_users, self._refusals)
+        inputs = GatewayInputs(objects, self._lookup, labels, addressing, claims, port_users, self._refusals)
         try:
-            self._outcome = WATCHDOG.call(None, self._translator.translate, world, rfc3339(self._clock.now()))
+            self._outcome = WATCHDOG.call(None, self._translator.translate, inputs, rfc3339(self._clock.now()))
         except Exception:
             log.exception("cannot translate Gateways: keeping their previous configuration")
             self._outcome.statuses = []
         return self._outcome
 
     def _publish(self, tables: Tables, ports: tuple[Port, ...], hosts: dict[str, tuple[Route, ...]]) -> None:
-        """Send the nodes what differs from what they were sent before."""
-        mesh_tables = {name: members for name, members in tables.items() if mesh.is_table(name)}
-        self._feeds.need_for_proxies(_named(ports, tables), _named((), mesh_tables))
+        """Send the changed parts of the configuration to the nodes."""
+        mesh_tables = {name: table_rules for name, table_rules in tables.items() if mesh.is_table(name)}
+        self._feeds.need_for_proxies(_needed_objects(ports, tables), _needed_objects((), mesh_tables))
         published = self._feeds.published[ProxyHostDocument.KIND]
         for key, routes in hosts.items():
             if self._hosts.get(key) != routes:
@@ -313,20 +318,20 @@ class IngressController:
             reported.add((obj.uid, message))
         self._reported = reported
 
-    def _address_writes(self, found: TranslatedIngresses, addresses: Sequence[str]) -> Iterator[pb.PatchRequest]:
-        """An Ingress of which nothing is served has no address."""
+    def _address_writes(self, translated: TranslatedIngresses, addresses: Sequence[str]) -> Iterator[pb.PatchRequest]:
+        """Yield patches for the Ingresses' status addresses. An Ingress whose claims were all refused gets no address."""
         served_at = [{"ip": address} for address in addresses]
-        for ingress, _ in found:
+        for ingress, _ in translated:
             refusal = self._refusals.get((ingress.KIND, ingress.key))
-            wanted = [] if refusal is not None and refusal.whole else served_at
-            if [{"ip": one.ip} for one in ingress.status.load_balancer.ingress] != wanted:
-                status = {"status": {"loadBalancer": {"ingress": wanted}}}
+            desired = [] if refusal is not None and refusal.whole else served_at
+            if [{"ip": entry.ip} for entry in ingress.status.load_balancer.ingress] != desired:
+                status = {"status": {"loadBalancer": {"ingress": desired}}}
                 yield self._client.patch_request(Ingress, ingress.name, status, ingress.namespace, subresource="status")
 
     def _status_write(self, status: Status) -> pb.PatchRequest:
-        """For a Gateway API object, conditional on the revision seen: other controllers write into the same lists."""
-        obj, whole = status
-        patch = {"metadata": {"resourceVersion": obj.metadata.resource_version}, "status": whole}
+        """Return a Gateway API status patch. It requires the observed revision, because controllers share status lists."""
+        obj, new_status = status
+        patch = {"metadata": {"resourceVersion": obj.metadata.resource_version}, "status": new_status}
         resource = self._gateways.resource(type(obj))
         return self._client.patch_request(resource, obj.name, patch, obj.namespace, subresource="status")
 
@@ -337,8 +342,8 @@ class IngressController:
                     log.warning("cannot write the status of an Ingress or Gateway: %s", result.error)
 
 
-def _named(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
-    """The Secrets and ConfigMaps that proxies need."""
+def _needed_objects(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
+    """Yield the Secrets and ConfigMaps that the proxies need."""
     for port in ports:
         for chain in port.chains:
             yield from (("Secret", name) for name in chain.certificates)
@@ -346,17 +351,17 @@ def _named(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
                 yield from rules.named_authorities(chain.client_validation.authorities)
             for backend in chain.backends:
                 yield from rules.named_by(backend)
-    for members in tables.values():
-        for rule in members:
+    for table_rules in tables.values():
+        for rule in table_rules:
             yield from rules.named_by_route(rule.route)
 
 
-def _proxied(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
-    """The nodes whose proxies can be reached."""
+def _proxy_nodes(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
+    """Return the nodes whose proxies can be reached."""
     return [node for node in nodes if not node.lost and NO_PROXY not in node.metadata.labels]
 
 
 def _address(node: NodeDocument, *kinds: str) -> str:
-    """A node's address of the first of these types that it has."""
-    by_type: Mapping[str, Any] = {one.type: one.address for one in reversed(node.addresses)}
+    """Return a node's address, trying the address types in the given order."""
+    by_type: Mapping[str, Any] = {entry.type: entry.address for entry in reversed(node.addresses)}
     return next((by_type[kind] for kind in kinds if by_type.get(kind)), "")

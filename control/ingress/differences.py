@@ -42,15 +42,15 @@ def served_by_nginx(ingress: Ingress, nginx_classes: Collection[str]) -> bool:
 def differences(
     served: Sequence[Ingress], nginx_config: ConfigMap | None, config_maps: globalsettings.ConfigMapData
 ) -> list[Difference]:
-    """All findings, on the assumption that `nginx_config` is copied to the global settings."""
+    """Return all differences, assuming that `nginx_config` is copied to the global settings."""
     data = nginx_config.data if nginx_config is not None else {}
     cluster = globalsettings.parse(data, config_maps)
-    of_settings = (*cluster.problems, *settings_of(Ingress(), cluster).problems)
-    findings = [_from_problem(nginx_config, problem, broken=cluster.refused) for problem in of_settings]
+    global_problems = (*cluster.problems, *settings_of(Ingress(), cluster).problems)
+    findings = [_from_problem(nginx_config, problem, broken=cluster.refused) for problem in global_problems]
     served = sorted(served, key=lambda ingress: (ingress.metadata.creation_timestamp, ingress.key))
     translations = ingresses.translate_all(served, cluster)
     for ingress, translation in zip(served, translations, strict=True):
-        problems = (problem for problem in translation.problems if problem not in of_settings)
+        problems = (problem for problem in translation.problems if problem not in global_problems)
         findings += [_from_problem(ingress, problem) for problem in problems]
         findings += _caveats(ingress, settings_of(ingress, cluster))
     ownership = Ownership([claim for translation in translations for claim in translation.claims], {}, {})
@@ -68,9 +68,9 @@ def _from_problem(obj: KubeObject | None, problem: str, *, broken: bool = False)
 
 
 def _caveats(ingress: Ingress, settings: Settings) -> Iterator[Difference]:
-    read = Annotations(ingress.metadata.annotations)
-    notes = {name: text for name, text in CAVEATS.items() if read.raw(name).lower() not in ("", "false")}
-    if read.has("x-forwarded-prefix") and not settings.rewrite_target:
+    reader = Annotations(ingress.metadata.annotations)
+    notes = {name: text for name, text in CAVEATS.items() if reader.raw(name).lower() not in ("", "false")}
+    if reader.has("x-forwarded-prefix") and not settings.rewrite_target:
         notes["x-forwarded-prefix"] = "the header is sent, although there is no rewrite-target"
     if settings.backend.tls is not None and not settings.backend.tls.hostname:
         notes["backend-protocol"] = (
@@ -89,7 +89,7 @@ def _caveats(ingress: Ingress, settings: Settings) -> Iterator[Difference]:
 
 
 def _general(served: Sequence[Ingress], data: Mapping[str, str], cluster: GlobalSettings) -> Iterator[Difference]:
-    """The defaults that differ, with the setting that restores each."""
+    """Yield the defaults that differ from ingress-nginx's, each with the setting that restores it."""
 
     def uses_default(name: str) -> bool:
         return name not in data and any(PREFIX + name not in ingress.metadata.annotations for ingress in served)

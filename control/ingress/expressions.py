@@ -26,7 +26,7 @@ class Expressions:
         self._left = OBJECT_LIMIT
 
     def problem(self, pattern: str) -> str:
-        """Why the proxies cannot use an expression; "": they can."""
+        """Return why the proxies cannot use an expression, or "" if they can."""
         if self._left < 0:
             return TOO_MANY
         size, problem = _compile(pattern)
@@ -35,14 +35,14 @@ class Expressions:
 
 
 def group_count(pattern: str) -> int:
-    """The number of capturing groups of a usable expression."""
+    """Return the number of capturing groups of a usable expression."""
     import re2  # type: ignore[import-untyped] # noqa: PLC0415 - in C++, and few use expressions
 
     return int(re2.compile(pattern).groups)
 
 
 def literal_prefix(pattern: str) -> str:
-    """The text with which every match of an expression begins; "": it is not known."""
+    """Return the prefix that every match of an expression starts with, or "" if it is unknown."""
     import re2  # noqa: PLC0415 - as above
 
     try:
@@ -54,7 +54,7 @@ def literal_prefix(pattern: str) -> str:
 
 @lru_cache(4096)
 def _compile(pattern: str) -> tuple[int, str]:
-    """An expression's size, and what is wrong with it."""
+    """Return an expression's size in instructions, and an error message or ""."""
     import re2  # noqa: PLC0415 - as above
 
     options = re2.Options()

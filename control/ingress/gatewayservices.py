@@ -23,7 +23,7 @@ MAX_LABEL_VALUE: Final = 63
 
 
 def service_ports(own: OwnAddress, open_ports: Collection[tuple[str, int]]) -> list[ServicePort]:
-    """The listeners' ports, and the port for ACME challenges if the proxies have it open."""
+    """Return the listeners' ports, and the port for ACME challenges if the proxies have it open."""
     return [
         ServicePort(transport, number, target)
         for (transport, number), target in sorted(own.proxy_ports.items())
@@ -31,8 +31,8 @@ def service_ports(own: OwnAddress, open_ports: Collection[tuple[str, int]]) -> l
     ]
 
 
-def wanted(gateway: Gateway, ports: list[ServicePort], nodes: Mapping[str, str]) -> tuple[dict[str, Any], ...]:
-    """The Service and its EndpointSlice."""
+def desired_objects(gateway: Gateway, ports: list[ServicePort], nodes: Mapping[str, str]) -> tuple[dict[str, Any], ...]:
+    """Return the Service and its EndpointSlice."""
     infrastructure = gateway.spec.infrastructure
     owner = {"apiVersion": API_VERSION, "kind": Gateway.KIND, "name": gateway.name, "uid": gateway.uid}
     metadata = {
@@ -69,15 +69,15 @@ class GatewayServices:
     async def keep(
         self,
         gateways: Iterable[Gateway],
-        owns: Mapping[str, OwnAddress],
+        own_addresses: Mapping[str, OwnAddress],
         ports: Iterable[Port],
         nodes: Mapping[str, str],
     ) -> None:
-        """Those of the `gateways` that are not in `owns` lose their Service."""
+        """Reconcile the Gateways' Services. Delete the Service of each Gateway that is not in `own_addresses`."""
         open_ports = {(port.protocol, port.number) for port in ports}
         written, problems = {}, {}
         for gateway in gateways:
-            service, own = addresses.service_of(gateway, self._lookup), owns.get(gateway.key)
+            service, own = addresses.service_of(gateway, self._lookup), own_addresses.get(gateway.key)
             is_foreign = service is not None and not addresses.is_managed(service)
             try:
                 if own is None:
@@ -88,7 +88,7 @@ class GatewayServices:
                 elif not gateway.deleting and (own_ports := service_ports(own, open_ports)):
                     state = gateway.uid, gateway.spec, own_ports, nodes, service and service.spec
                     if state != self._written.get(gateway.key) or service is None:
-                        await self._apply(wanted(gateway, own_ports, nodes))
+                        await self._apply(desired_objects(gateway, own_ports, nodes))
                     written[gateway.key] = state
             except ApiError as error:
                 problems[gateway.key] = error.message

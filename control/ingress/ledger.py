@@ -21,7 +21,7 @@ MAX_CLAIMS: Final = 25_000  # the earliest ones; a ConfigMap holds 1 MiB
 
 
 class Ledger(msgspec.Struct, frozen=True):
-    """What the next leader needs.
+    """The decisions that the next leader needs.
 
     Attributes:
         seniority: of contested claims (`control.ingress.ownership`).
@@ -48,7 +48,7 @@ class LedgerStore:
         return self._stored is not None
 
     async def load(self) -> Ledger | None:
-        """None: the cluster has never had a ledger. Raises ApiError."""
+        """Read the ledger. Return None if the cluster has never had one. Raises ApiError."""
         try:
             config_map = await self._client.get("v1/ConfigMap", NAME, NAMESPACE)
         except ApiError as error:
@@ -62,7 +62,7 @@ class LedgerStore:
         return self._stored or Ledger()
 
     async def save(self, ledger: Ledger) -> None:
-        """A failure is logged, and the next call tries again."""
+        """Write the ledger if it changed. A failure is logged, and the next call tries again."""
         ledger = msgspec.structs.replace(ledger, seniority=dict(islice(ledger.seniority.items(), MAX_CLAIMS)))
         if ledger == self._stored:
             return

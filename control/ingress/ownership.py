@@ -85,7 +85,7 @@ class Conflict:
 
 
 class Ownership:
-    """The decision about all claims, made when it is created.
+    """Grants or refuses each claim. The constructor makes all decisions.
 
     Args:
         previous: the seniority of the last decision. None: there has never been one, so all claims are legacy.
@@ -110,24 +110,24 @@ class Ownership:
         self._contested = _contested(claims)
         self._contested_keys: set[str] = set()
         number = max((previous or {}).values(), default=LEGACY)
-        for claim in sorted(claims, key=self._turn):
+        for claim in sorted(claims, key=self._decision_order):
             since = LEGACY if previous is None else previous.get(claim.key, self.seniority.get(claim.key))
             if since is None:
                 since = number = number + 1
             self._decide(claim, since)
 
     def serves(self, subject: object) -> bool:
-        """Whether a claim was granted, or the claim for a certificate or port."""
+        """Whether a claim was granted. Also accepts the certificate or port that is a claim's subject."""
         return id(subject) not in self._refused
 
     def contested_seniority(self) -> dict[str, int]:
-        """The part of `seniority` that another leader needs to decide alike, the earliest first."""
+        """Return the part of `seniority` that the next leader needs to make the same decisions, earliest first."""
         return {
             key: self.seniority[key] for key in sorted(self._contested_keys, key=lambda key: (self.seniority[key], key))
         }
 
     def inherits(self, table: str, domain: str, wider: Claim) -> bool:
-        """Whether a domain's unmatched requests go on to the claim of a wildcard, or to one without a host."""
+        """Whether a domain's unmatched requests fall through to a wildcard claim, or to a claim without a host."""
         if not self._may_use(wider, domain):
             return False
         tenants = self._routes.get((table, domain))
@@ -165,7 +165,7 @@ class Ownership:
 
     # --- deciding ---
 
-    def _turn(self, claim: Claim) -> tuple[int | float | str, ...]:
+    def _decision_order(self, claim: Claim) -> tuple[int | float | str, ...]:
         """Served claims come first, then new ones of the namespaces that are on the host already. Canaries are last."""
         metadata, known, never = claim.source.obj.metadata, self._previous or {}, float("inf")
         since = LEGACY if self._previous is None else known.get(claim.key, never)
@@ -214,7 +214,7 @@ class Ownership:
     # --- reservations ---
 
     def _holders(self, domain: str) -> frozenset[str]:
-        """The namespaces of the most specific reservation that covers a domain."""
+        """Return the namespaces of the most specific reservation that covers a domain."""
         names = covering(domain) if self._reserved else ()
         return next((self._reserved[name] for name in names if name in self._reserved), frozenset())
 
@@ -234,7 +234,7 @@ class Ownership:
     # --- what a claim would change ---
 
     def _affected(self, claim: Claim) -> Iterator[Claim]:
-        """The served claims of other namespaces whose requests would be served differently."""
+        """Yield other namespaces' granted claims whose requests this claim would change."""
         for table in claim.tables:
             if self._exclusive and claim.domain != ALL and table.startswith("http"):
                 yield from self._host_owners(table, claim)
@@ -317,7 +317,7 @@ def _foreign(index: Index, table: str, domain: str, claim: Claim) -> Iterator[Cl
 
 
 def _contested(claims: Iterable[Claim]) -> set[str]:
-    """The domains that several namespaces claim, directly or by wildcards, together with those wildcards."""
+    """Return the domains that several namespaces claim, directly or by wildcards, together with those wildcards."""
     namespaces: dict[str, set[str]] = {}
     for claim in claims:
         namespaces.setdefault(claim.domain, set()).add(claim.namespace)

@@ -1,8 +1,8 @@
 """The shared address of the proxies: a Service of type LoadBalancer whose endpoints are the nodes.
 
-It exists while proxies have shared ports. Where Services get addresses, Ingresses are reached at its own;
-elsewhere at the nodes'. With `externalTrafficPolicy: Local` a client's connection goes to the proxy of the node that it
-arrives at, which sees the client's address.
+The Service exists while the proxies have shared ports. Ingresses use its load balancer address if it gets one, and the
+nodes' addresses otherwise. With `externalTrafficPolicy: Local`, a connection goes to the proxy on the node where it
+arrives, so the source IP is preserved.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ class ServicePort(NamedTuple):
         return {"name": f"{self.protocol.lower()}-{self.number}", "protocol": self.protocol, **numbers}
 
 
-def wanted(ports: Iterable[Port], nodes: Mapping[str, str]) -> tuple[dict[str, Any], ...]:
-    """The shared Service and its endpoints; nothing without shared ports."""
+def desired_objects(ports: Iterable[Port], nodes: Mapping[str, str]) -> tuple[dict[str, Any], ...]:
+    """Return the shared Service and its EndpointSlice, or nothing if there are no shared ports."""
     shared = [ServicePort(port.protocol, port.number, port.number) for port in ports if not port.gateway]
     return documents({"name": NAME, "namespace": NAMESPACE}, shared, nodes) if shared else ()
 
@@ -42,7 +42,7 @@ def wanted(ports: Iterable[Port], nodes: Mapping[str, str]) -> tuple[dict[str, A
 def documents(
     metadata: Mapping[str, Any], ports: Sequence[ServicePort], nodes: Mapping[str, str]
 ) -> tuple[dict[str, Any], dict[str, Any]]:
-    """A Service in front of the proxies, and its EndpointSlice. `nodes` has their addresses by name."""
+    """Return a Service in front of the proxies, and its EndpointSlice. `nodes` has their addresses by name."""
     service = {
         "apiVersion": "v1",
         "kind": "Service",
@@ -72,9 +72,9 @@ def documents(
 
 
 def addresses(service: Document | None) -> tuple[str, ...]:
-    """What the Service was given."""
+    """Return the Service's load balancer IPs."""
     status = msgspec.json.decode(service.raw).get("status", {}) if service is not None else {}
-    return tuple(one["ip"] for one in status.get("loadBalancer", {}).get("ingress", ()) if one.get("ip"))
+    return tuple(entry["ip"] for entry in status.get("loadBalancer", {}).get("ingress", ()) if entry.get("ip"))
 
 
 async def delete(client: AsyncClient, namespace: str, name: str) -> None:
@@ -88,15 +88,15 @@ async def delete(client: AsyncClient, namespace: str, name: str) -> None:
 
 
 class ProxyService:
-    """Keeps the two objects in their desired state."""
+    """Reconciles the shared Service and its EndpointSlice."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
-        self._held: tuple[dict[str, Any], ...] | None = None
+        self._applied: tuple[dict[str, Any], ...] | None = None
 
     async def keep(self, documents: tuple[dict[str, Any], ...]) -> None:
-        """Make, change or remove them. Raises ApiError."""
-        if documents == self._held:
+        """Apply the documents, or delete both objects if there are none. Raises ApiError."""
+        if documents == self._applied:
             return
         if documents:
             for result in await self._client.apply(documents):
@@ -104,4 +104,4 @@ class ProxyService:
                     raise result.error
         else:
             await delete(self._client, NAMESPACE, NAME)
-        self._held = documents
+        self._applied = documents

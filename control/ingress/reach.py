@@ -43,7 +43,7 @@ class UnreachableError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """The state that decides. `policies` and `pods` are by namespace."""
+    """The cluster state that reachability depends on. `policies` and `pods` are by namespace."""
 
     lookup: Lookup
     namespaces: Mapping[str, ObjectMeta]
@@ -58,11 +58,11 @@ class Reach:
     """Checks the backends of one configuration.
 
     Args:
-        legacy: the backends that policies do not cut off, because they were served before the upgrade. None: this is
-            the upgrade.
+        legacy: the backends that are exempt from policies, because they were served before the upgrade. None means
+            that this is the first configuration after the upgrade.
 
     Attributes:
-        legacy: the same for the next configuration.
+        legacy: the exempt backends, to pass to the next configuration.
         problems: objects with a backend that is refused or only tolerated, and why.
     """
 
@@ -75,7 +75,7 @@ class Reach:
         self._checked: dict[tuple[str, Backend], tuple[Backend | None, str]] = {}
 
     def rule(self, rule: Rule) -> Rule:
-        """A rule without the backends that it may not reach. Without its auth server, it rejects all requests."""
+        """Remove a rule's forbidden backends. If its auth server is forbidden, the rule rejects all requests."""
         route, owner = rule.route, rule.owner
         if owner is None or (
             route.external_auth is None and not route.mirrors and not any(map(self._is_alias, route.backends))
@@ -103,7 +103,7 @@ class Reach:
         )
 
     def ports(self, ports: Sequence[Port], claims: Iterable[Claim]) -> tuple[Port, ...]:
-        """Ports without the backends of passed-through connections that they may not reach."""
+        """Remove the forbidden passthrough backends from ports."""
         owners = {(claim.namespace, claim.domain): claim.source.obj for claim in claims if claim.kind == PASSTHROUGH}
 
         def checked(chain: Chain) -> Chain:
@@ -120,13 +120,13 @@ class Reach:
         )
 
     def _is_alias(self, backend: Backend) -> bool:
-        if (known := self._aliases.get(backend.service)) is None:
+        if (is_alias := self._aliases.get(backend.service)) is None:
             service: Service | None = self._network.lookup("Service", backend.service) if backend.service else None
-            known = self._aliases[backend.service] = service is not None and service.spec.type == "ExternalName"
-        return known
+            is_alias = self._aliases[backend.service] = service is not None and service.spec.type == "ExternalName"
+        return is_alias
 
     def _backend(self, backend: Backend, owner: KubeObject | None) -> Backend | None:
-        """A Service that a route may use. If it is an ExternalName, its own namespace chose the target."""
+        """Return the checked backend, or None if it is forbidden. An ExternalName is checked against its own namespace."""
         return self._check(backend, backend.service.partition("/")[0], owner) if self._is_alias(backend) else backend
 
     def _check(self, backend: Backend, origin: str, owner: KubeObject | None) -> Backend | None:
@@ -157,13 +157,13 @@ class Reach:
         return (None, f"the backend {name} is refused: {denial}") if denial else (replace(target, egress=egress), "")
 
     def _follow(self, backend: Backend) -> tuple[Backend, str, int]:
-        """The backend that ExternalNames lead to, and its host and port. The host is "" for an ordinary Service."""
+        """Resolve ExternalNames. Return the final backend, its external host ("" for an ordinary Service) and its port."""
         if backend.address:
             host, _, number = backend.address.rpartition(":")
-            named = self._service_named(host, replace(backend, address="", port=number))
-            if named is None:
+            in_cluster = self._service_named(host, replace(backend, address="", port=number))
+            if in_cluster is None:
                 return backend, host, int(number)
-            backend = named
+            backend = in_cluster
         for _ in range(MAX_ALIASES):
             service: Service | None = self._network.lookup("Service", backend.service)
             ports = service.spec.ports if service is not None else ()
@@ -172,10 +172,10 @@ class Reach:
                 raise UnreachableError(f"it has no port named {backend.port}")
             if service is None or service.spec.type != "ExternalName":
                 return backend, "", int(number)
-            named = self._service_named(service.spec.external_name, replace(backend, port=number))
-            if named is None:
+            in_cluster = self._service_named(service.spec.external_name, replace(backend, port=number))
+            if in_cluster is None:
                 return backend, service.spec.external_name, int(number)
-            backend = named
+            backend = in_cluster
         raise UnreachableError("its ExternalName Services form a loop")
 
     def _service_named(self, host: str, backend: Backend) -> Backend | None:
@@ -209,7 +209,7 @@ class Reach:
     # --- NetworkPolicies ---
 
     def _egress_policies(self, origin: str) -> list[ParsedNetworkPolicy]:
-        """A namespace's egress policies, each applied to all pods. None count unless one isolates all of its pods."""
+        """Return a namespace's egress policies, widened to all pods. Return none unless one policy isolates every pod."""
         policies = [policy for policy in self._network.policies.get(origin, ()) if EGRESS in policy.rules]
         if all(policy.subjects.pods != EVERYTHING for policy in policies):
             return []
@@ -217,7 +217,7 @@ class Reach:
         return [ParsedNetworkPolicy(policy.key, all_pods, {EGRESS: policy.rules[EGRESS]}) for policy in policies]
 
     def _egress_blocks(self, origin: str, port: int) -> tuple[AddressBlock, ...] | None:
-        """The addresses outside the cluster that a namespace may reach at a port. None: all."""
+        """Return the external addresses that a namespace may reach on a port, or None if they are unrestricted."""
         policies = self._egress_policies(origin)
         rules = [rule for policy in policies for rule in policy.rules[EGRESS]]
         rules = [rule for rule in rules if networkpolicies.opens(rule, "TCP", port, Party(NO_ADDRESS))]
@@ -227,34 +227,36 @@ class Reach:
         return tuple(AddressBlock(cidr=block.cidr, excepted=block.excepted) for block in blocks)
 
     def _denial(self, origin: str, backend: Backend) -> str:
-        """Why no pod of a namespace may reach a Service's pods; "": one may."""
+        """Return why no pod of a namespace may reach a Service's pods, or "" if some pod may."""
         service: Service | None = self._network.lookup("Service", backend.service)
         if service is None or service.namespace == origin:
             return ""
-        guarding = (policy for policy in self._network.policies.get(service.namespace, ()) if INGRESS in policy.rules)
-        policies = [*self._egress_policies(origin), *map(_for_any_client_labels, guarding)]
+        ingress_policies = (
+            policy for policy in self._network.policies.get(service.namespace, ()) if INGRESS in policy.rules
+        )
+        policies = [*self._egress_policies(origin), *map(_for_any_client_labels, ingress_policies)]
         port = next((port for port in service.spec.ports if backend.port in (str(port.port), port.name)), None)
         if not policies or port is None:
             return ""
         selector, target_port = service.spec.selector, port.target_port or port.port
         pods = [pod for pod in self._network.pods(service.namespace) if selector.items() <= pod.metadata.labels.items()]
         for pod in pods or [PodPeer(metadata=ObjectMeta(labels=selector))]:
-            named = {(port.protocol, port.name): (port.container_port,) for port in pod.ports}
-            number = target_port if isinstance(target_port, int) else named.get(("TCP", target_port), (0,))[0]
-            server = Party(pod.address or NO_ADDRESS, "server", service.namespace, pod.metadata.labels, named)
+            named_ports = {(port.protocol, port.name): (port.container_port,) for port in pod.ports}
+            number = target_port if isinstance(target_port, int) else named_ports.get(("TCP", target_port), (0,))[0]
+            server = Party(pod.address or NO_ADDRESS, "server", service.namespace, pod.metadata.labels, named_ports)
             client = Party(server.address, "client", origin)  # an ipBlock sees some address of the pod network
             decision = networkpolicies.decide(policies, client, server, "TCP", number, self._network.labels_of)
             if not decision.allowed:
-                whose = origin if decision.direction == EGRESS else service.namespace
+                denying_namespace = origin if decision.direction == EGRESS else service.namespace
                 return (
-                    f"the NetworkPolicies of namespace {whose} do not allow connections from namespace {origin} to "
+                    f"the NetworkPolicies of namespace {denying_namespace} do not allow connections from namespace {origin} to "
                     f"Service {service.key}"
                 )
         return ""
 
 
 def _for_any_client_labels(policy: ParsedNetworkPolicy) -> ParsedNetworkPolicy:
-    """A policy's ingress rules, with peers that are selected by their namespace alone."""
+    """Return a policy's ingress rules, with peers that are selected by their namespace alone."""
 
     def widen(peer: Group | Block) -> Group | Block:
         return dataclasses.replace(peer, pods=EVERYTHING) if isinstance(peer, Group) else peer

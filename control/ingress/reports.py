@@ -1,4 +1,4 @@
-"""Collects what the authors of Ingresses and Gateway API objects must be told. A conflict is told to both sides. Pure."""
+"""Collects the warning events for Ingresses and Gateway API objects. Both sides of a conflict get one. Pure."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Report(NamedTuple):
 
 
 def warnings(translated: Translated, gateways: Outcome, ownership: Ownership, reach: Reach) -> list[Report]:
-    """All warnings, each once."""
+    """Return all warnings, without duplicates."""
     reports = [
         *(Report(obj, NOT_SERVED, problem) for obj, ingress in translated for problem in ingress.problems),
         *_host_conflicts(ownership),
@@ -48,7 +48,7 @@ def warnings(translated: Translated, gateways: Outcome, ownership: Ownership, re
 
 
 def refusals(claims: Iterable[Claim], ownership: Ownership) -> dict[tuple[str, str], Refusal]:
-    """What is not served of each object, by kind and key, for its status."""
+    """Return each object's refused claims, by kind and key, for its status."""
     messages: dict[tuple[str, str], dict[str, str]] = {}
     for conflict in ownership.conflicts:
         if not conflict.tolerated:
@@ -73,13 +73,15 @@ def _host_conflicts(ownership: Ownership) -> Iterator[Report]:
 
 
 def _duplicates(translated: Translated) -> Iterator[Report]:
-    """Routes that an older Ingress of the same namespace has too. The older one gets the requests."""
+    """Report routes that an older Ingress in the same namespace already defines. The older Ingress gets the requests."""
     first: dict[str, KubeObject] = {}
     for obj, ingress in translated:
         for claim in ingress.claims:
             other = first.setdefault(claim.key, obj)
             if other is not obj and claim.kind == ROUTE:
-                older, newer = sorted((obj, other), key=lambda one: (one.metadata.creation_timestamp, one.key))
+                older, newer = sorted(
+                    (obj, other), key=lambda candidate: (candidate.metadata.creation_timestamp, candidate.key)
+                )
                 first[claim.key] = older
                 yield Report(newer, NOT_SERVED, f"{claim} is not served: Ingress {older.name} already defines it")
 

@@ -1,4 +1,4 @@
-"""Keeps the translation of each Ingress, and renews it when the Ingress or its surroundings change."""
+"""Caches each Ingress's translation until the Ingress, the global settings or its namespace's regex hosts change."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Translations:
         self._entries: dict[str, _Entry] = {}
 
     def update(self, served: Iterable[Ingress], settings: GlobalSettings) -> TranslatedIngresses:
-        """These Ingresses with what they ask for, the oldest first."""
+        """Return the served Ingresses with their translations, oldest first."""
         if settings != self._settings:
             self._settings = settings
         previous, self._entries = self._entries, {}

@@ -130,15 +130,15 @@ class Account:
         network = self._network
         network.account = None
         ca = client.ClientV2(client.ClientV2.get_directory(self._settings.directory, network), network)
-        wanted = messages.NewRegistration.from_data(email=self._settings.email, terms_of_service_agreed=True)
+        registration = messages.NewRegistration.from_data(email=self._settings.email, terms_of_service_agreed=True)
         try:
-            ca.new_account(wanted)
+            ca.new_account(registration)
         except errors.ConflictError as existing:
             account = ca.query_registration(
                 messages.RegistrationResource(uri=existing.location, body=messages.Registration())
             )
-            if account.body.contact and account.body.contact != wanted.contact:
-                ca.update_registration(account, messages.Registration(contact=wanted.contact))
+            if account.body.contact and account.body.contact != registration.contact:
+                ca.update_registration(account, messages.Registration(contact=registration.contact))
         return ca
 
     async def _validate(self, ca: client.ClientV2, pending: Mapping[str, tuple[Any, Any]], publish: Publish) -> None:

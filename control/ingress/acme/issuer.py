@@ -1,6 +1,6 @@
 """The leader's loop that orders certificates, one at a time, and reports the outcome as events.
 
-Nothing but the order in progress lives only in memory. A new leader finds the certificates in their Secrets, and the
+Only the order in progress is lost when the leader changes. A new leader finds the certificates in their Secrets, and the
 back-off in the ledger.
 """
 
@@ -36,7 +36,7 @@ log = logging.getLogger(__name__)
 
 ACTOR: Final = "acme-issuer"
 SETTLE_S = 5.0  # before a first order: the same release may still bring the Secret, or a Certificate of cert-manager
-LOOK_EVERY_S: Final = 60.0  # at least, because timers stand still while a machine is suspended
+MAX_SLEEP_S: Final = 60.0  # timers do not advance while a machine is suspended
 MIN_PAUSE_S: Final = 0.5  # between rounds; also lets the Ingress controller see the Secret that was just written
 REMIND_S: Final = 1800.0  # events expire after an hour, and `steer why` reads them
 RESTART_DELAY_S: Final = 10.0
@@ -44,7 +44,7 @@ PROBED_NODES: Final = 8
 
 
 def renewal_time(hosts: frozenset[str], current: Certificate | None, directory: str) -> dt.datetime | None:
-    """When the current certificate is to be renewed; None: it does not do for these hosts, so a new one is due now."""
+    """Return when the current certificate is due for renewal, or None if these hosts need a new certificate now."""
     if current is None or current.directory != directory or not hosts <= current.hosts:
         return None
     return current.at(RENEW_AT)
@@ -53,7 +53,7 @@ def renewal_time(hosts: frozenset[str], current: Certificate | None, directory: 
 def fallback_hosts(
     hosts: frozenset[str], failed: frozenset[str], current: Certificate | None, directory: str, now: dt.datetime
 ) -> frozenset[str]:
-    """The hosts to order without the `failed` ones, so that one broken host does not hold up the others. May be empty."""
+    """Return the hosts to order without the `failed` ones, so that a broken host does not block the rest. May be empty."""
     working = hosts - failed
     renewal = renewal_time(working, current, directory)
     if working == hosts or (renewal is not None and now < renewal):
@@ -64,12 +64,12 @@ def fallback_hosts(
 
 
 class Issuer:
-    """Lives as long as this member leads.
+    """Orders and renews certificates while this member is the leader.
 
     Args:
         secret_of: returns the Secret of a key.
         nodes: returns the addresses of the nodes that run a proxy.
-        routes_changed: is called when `add_routes` would add others.
+        routes_changed: is called when the result of `add_routes` changes.
     """
 
     def __init__(
@@ -121,7 +121,7 @@ class Issuer:
         return tables, ports
 
     def _challenge_ports(self) -> Iterable[tuple[str, Port]]:
-        return dict.fromkeys(place for request in self._requests.values() for place in request.ports)
+        return dict.fromkeys(host_and_port for request in self._requests.values() for host_and_port in request.ports)
 
     async def run(self) -> None:
         """Keep the certificates current, until cancelled. A failure here does not stop the Ingress controller."""
@@ -153,14 +153,16 @@ class Issuer:
             await asyncio.sleep(MIN_PAUSE_S)
 
     async def _next(self, ledger: Ledger) -> tuple[Request | None, float]:
-        """The request to work on, renewals first, or else how long nothing is due. Reports those that must wait."""
+        """Return the next due request (renewals first) or None, and how long to sleep. Report the requests that must
+        wait.
+        """
         unsettled = any(request.problems or self._is_due(request) for request in self._requests.values())
-        elsewhere = await self._storage.cert_manager_secrets() if unsettled else set()
+        cert_manager_secrets = await self._storage.cert_manager_secrets() if unsettled else set()
         now = self._clock.now().timestamp()
         due: list[tuple[bool, float, Request]] = []
-        wake_at, problems = now + LOOK_EVERY_S, {}
+        wake_at, problems = now + MAX_SLEEP_S, {}
         for request in self._requests.values():
-            if request.secret in elsewhere:
+            if request.secret in cert_manager_secrets:
                 continue
             problems[request.secret] = list(request.problems)
             if not request.hosts:
@@ -291,9 +293,9 @@ class Issuer:
             request = self._requests[secret]
             message = f"Secret {request.name}: {'; '.join(reasons)}"
             for obj in request.objects.values() if reasons else ():
-                previous, at = self._reported.get((secret, obj.uid), ("", 0.0))
-                if previous != message or now - at >= REMIND_S:
+                previous, reported_at = self._reported.get((secret, obj.uid), ("", 0.0))
+                if previous != message or now - reported_at >= REMIND_S:
                     self._events.record(reference(obj), "Warning", FAILED, message)
-                    at = now
-                reported[secret, obj.uid] = message, at
+                    reported_at = now
+                reported[secret, obj.uid] = message, reported_at
         self._reported = reported

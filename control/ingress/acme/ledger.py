@@ -49,7 +49,7 @@ def key_of(directory: str, namespace: str, hosts: Iterable[str]) -> str:
 
 
 class Ledger(msgspec.Struct):
-    """What was asked of the CA recently.
+    """The recent orders and their outcomes.
 
     Attributes:
         failures: by `key_of`.
@@ -62,7 +62,7 @@ class Ledger(msgspec.Struct):
     attempts: list[tuple[float, str]] = []
 
     def delay(self, key: str, namespace: str, retry: str, now: float, *, renewal: bool) -> Delay | None:
-        """Why no attempt may be made now."""
+        """Return the longest delay that currently blocks an attempt, or None."""
         delays = []
         if (failure := self.failures.get(key)) is not None:
             pause = BACKOFF_S[min(failure.count, len(BACKOFF_S)) - 1] if failure.retry == digest(retry) else RETRY_GAP_S
@@ -73,13 +73,13 @@ class Ledger(msgspec.Struct):
                 "near. Find out what deletes the Secret"
             )
             delays.append(Delay(issued[-MAX_DUPLICATES] + DUPLICATE_WINDOW_S, reason))
-        own = [attempt for attempt in self.attempts if attempt[1] == namespace]
-        for attempts, limit, whose in (
+        namespace_attempts = [attempt for attempt in self.attempts if attempt[1] == namespace]
+        for attempts, limit, scope in (
             (self.attempts, MAX_ORDERS, "cluster"),
-            (own, MAX_NAMESPACE_ORDERS, "namespace"),
+            (namespace_attempts, MAX_NAMESPACE_ORDERS, "namespace"),
         ):
             if len(attempts) >= limit:
-                reason = f"this {whose} has reached its rate limit of {limit} orders in {ORDER_WINDOW_S // HOUR} hours"
+                reason = f"this {scope} has reached its rate limit of {limit} orders in {ORDER_WINDOW_S // HOUR} hours"
                 delays.append(Delay(attempts[-limit][0] + ORDER_WINDOW_S, reason))
         return max((delay for delay in delays if delay.until > now), default=None)
 
@@ -101,12 +101,12 @@ class Ledger(msgspec.Struct):
     def count_issued(self, key: str, now: float) -> None:
         self.issued.setdefault(key, []).append(now)
 
-    def prune(self, wanted: Collection[str], now: float) -> None:
-        """Forget what no longer limits anything."""
+    def prune(self, active_keys: Collection[str], now: float) -> None:
+        """Drop the entries that no longer affect back-off or rate limits."""
         failures = [
             (key, failure)
             for key, failure in self.failures.items()
-            if key in wanted or now < max(failure.at + DAY, failure.rate_limited_until)
+            if key in active_keys or now < max(failure.at + DAY, failure.rate_limited_until)
         ]
         self.failures = dict(sorted(failures, key=lambda item: item[1].at)[-MAX_ENTRIES:])
         self.issued = {

@@ -20,7 +20,7 @@ PROBE_EVERY_S: Final = 0.25
 
 
 class OrderError(Exception):
-    """An order failed. `retry_after_s` is how long the CA wants to be left alone."""
+    """An order failed. `retry_after_s` comes from the CA's Retry-After header."""
 
     def __init__(self, message: str, retry_after_s: float = 0.0) -> None:
         super().__init__(message)
@@ -46,7 +46,7 @@ class Challenge(NamedTuple):
     body: str
 
     def rule(self) -> Rule:
-        """A route of its own, ahead of all others, so that no redirect, authentication or address filter applies."""
+        """Return the challenge's route. It ranks first, so that no redirect, authentication or address filter applies."""
         match = RequestMatch(path=PathMatch(value=self.path, kind="exact"))
         return Rule(self.host, Route(name=ROUTE_NAME, match=match, status=200, body=self.body), (FIRST - 1,))
 

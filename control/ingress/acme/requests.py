@@ -73,16 +73,16 @@ def collect(
     ownership: Ownership,
     secret_of: Callable[[str], Secret | None],
 ) -> list[Request]:
-    """The requests for all Secrets that are missing or ours."""
+    """Return a request for each Secret that is missing or managed by the issuer."""
     uses = [*_of_ingresses(ingresses), *_of_listeners(listeners)]
-    left_alone = {use.secret for use in uses if use.opted_out}
-    left_alone |= {secret for secret in {use.secret for use in uses} if is_foreign(secret_of(secret))}
+    skipped = {use.secret for use in uses if use.opted_out}
+    skipped |= {secret for secret in {use.secret for use in uses} if is_foreign(secret_of(secret))}
     by_domain: dict[str, list[Claim]] = {}
     for claim in claims:
         by_domain.setdefault(claim.domain, []).append(claim)
     requests: dict[str, Request] = {}
     for use in uses:
-        if use.secret in left_alone:
+        if use.secret in skipped:
             continue
         request = requests.setdefault(use.secret, Request(use.secret))
         request.objects[use.source.obj.uid] = use.source.obj

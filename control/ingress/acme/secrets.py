@@ -1,7 +1,7 @@
 """The TLS Secrets that the issuer writes. Pure.
 
-A Secret is ours while it holds the very certificate that we wrote, as an annotation with the certificate's digest shows.
-So a user or another controller takes a Secret over by simply writing a certificate to it.
+The issuer manages a Secret only while its certificate matches the digest in an annotation that the issuer wrote. A user
+or another controller therefore takes over a Secret by simply writing a certificate to it.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def is_foreign(secret: Secret | None) -> bool:
 
 
 def certificate_in(secret: Secret | None) -> Certificate | None:
-    """The certificate of a Secret that is not foreign. None: it has none that can be used."""
+    """Return the certificate in a managed Secret, or None if it has no usable certificate."""
     if secret is None or not secret.data.get(KEY):
         return None
     try:
@@ -60,13 +60,13 @@ def certificate_in(secret: Secret | None) -> Certificate | None:
 
 @lru_cache(1 << 10)
 def parse(chain: bytes, directory: str) -> Certificate:
-    """Raises ValueError."""
+    """Parse the leaf of a PEM chain. Raises ValueError."""
     leaf = x509.load_pem_x509_certificate(chain)
     return Certificate(frozenset(server_names(chain)), leaf.not_valid_before_utc, leaf.not_valid_after_utc, directory)
 
 
 def contents(chain: bytes, key: bytes, directory: str) -> dict[str, Any]:
-    """The fields that the issuer writes."""
+    """Return the fields that the issuer writes."""
     data = {CERTIFICATE: b64encode(chain).decode(), KEY: b64encode(key).decode()}
     return {"metadata": {"annotations": {DIGEST: _digest(data[CERTIFICATE]), DIRECTORY: directory}}, "data": data}
 

@@ -14,7 +14,7 @@ ORDERED, ISSUED, FAILED = "CertificateOrdered", "CertificateIssued", "Certificat
 
 @dataclass(frozen=True, slots=True)
 class AcmeSettings:
-    """`ca_file` has the CAs that the directory's own TLS certificate may come from; None: those that the host trusts."""
+    """The ACME flags. `ca_file` has the CAs that verify the directory's TLS certificate (None: the host's trust store)."""
 
     email: str
     directory: str
@@ -22,7 +22,7 @@ class AcmeSettings:
 
 
 def from_flags(email: str, directory: str, ca_file: Path | None) -> AcmeSettings | None:
-    """None: automatic certificates are off. Raises ValueError, naming the flag."""
+    """Validate the flags. Return None if automatic certificates are off. Raises ValueError, naming the flag."""
     if not email:
         if directory or ca_file:
             raise ValueError("--acme-directory and --acme-ca-file require --acme-email")

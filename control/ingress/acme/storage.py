@@ -24,13 +24,13 @@ CERT_MANAGER_GROUP: Final = "cert-manager.io/"
 
 
 class Storage:
-    """All methods raise ApiError."""
+    """The issuer's access to the API. All methods raise ApiError."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
 
     async def account_key(self) -> bytes:
-        """The key that all leaders share. The first call creates it."""
+        """Return the key that all leaders share. The first call creates it."""
         if (secret := await self._get(Secret, ACCOUNT, NAMESPACE)) is not None:
             return b64decode(secret.data.get(ACCOUNT_KEY, ""))
         key = new_key()
@@ -54,7 +54,7 @@ class Storage:
             await self._client.patch(ConfigMap, LEDGER, {"data": data}, NAMESPACE)
 
     async def cert_manager_secrets(self) -> set[str]:
-        """The Secrets that cert-manager's Certificates name, which may not exist yet."""
+        """Return the Secrets that cert-manager's Certificates name, which may not exist yet."""
         for kind in await self._client.kinds():
             if kind.kind == "Certificate" and kind.api_version.startswith(CERT_MANAGER_GROUP):
                 return {

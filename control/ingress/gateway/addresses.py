@@ -68,12 +68,12 @@ class OwnAddress:
 
 
 def private_table(table: str, gateway: Gateway) -> str:
-    """The name of a Gateway's own route table for the port of a shared table."""
+    """Return the name of a Gateway's own route table for the port of a shared table."""
     return f"{table}.{gateway.namespace}.{gateway.name}"
 
 
 def requested(gateway: Gateway) -> list[str]:
-    """The IP addresses in a Gateway's spec."""
+    """Return the IP addresses in a Gateway's spec."""
     return [address.value for address in gateway.spec.addresses if address.type == "IPAddress" and address.value]
 
 
@@ -83,8 +83,8 @@ def has_own_address(gateway: Gateway, addressing: Addressing) -> bool:
 
     if (choice := gateway.metadata.annotations.get(SHARED_ADDRESS)) in ("true", "false"):
         return choice == "false"
-    if addressing.has_pool and (wanted := requested(gateway)):
-        return not any_is_shared(wanted)
+    if addressing.has_pool and (requested_ips := requested(gateway)):
+        return not any_is_shared(requested_ips)
     for condition in gateway.status.get("conditions", ()):
         if condition["type"] == OWN_ADDRESS:
             return bool(condition["status"] == "True")
@@ -93,13 +93,13 @@ def has_own_address(gateway: Gateway, addressing: Addressing) -> bool:
 
 
 def service_name(gateway: Gateway) -> str:
-    """A Gateway's name can be longer than a Service's, and can contain dots."""
+    """Return the name of a Gateway's Service. A Gateway name that is not valid for a Service is hashed."""
     name = f"{gateway.name}-steersman"
     return name if SERVICE_NAME.fullmatch(name) else f"gateway-{digest(gateway.name)}"
 
 
 def service_of(gateway: Gateway, lookup: Lookup) -> Service | None:
-    """The Service that has the name of the Gateway's. It may be somebody else's: see `is_managed`."""
+    """Look up a Gateway's Service by name. The result may be an unrelated Service: see `is_managed`."""
     service: Service | None = lookup("Service", f"{gateway.namespace}/{service_name(gateway)}")
     return service
 

@@ -17,7 +17,7 @@ MAX_ADDRESSES: Final = 16  # in a Gateway's status
 
 
 def refusal(gateway: Gateway) -> Problem | None:
-    """Why a Gateway is not accepted, whatever its listeners are."""
+    """Return why a Gateway is not accepted regardless of its listeners, or None."""
     if any(address.type != "IPAddress" for address in gateway.spec.addresses):
         return Problem("UnsupportedAddress", "only addresses of type IPAddress are supported")
     if gateway.spec.infrastructure.parameters_ref is not None:
@@ -33,7 +33,7 @@ def gateway_status(
     references: References,
     sharing: Condition,
 ) -> dict[str, Any]:
-    """`sharing` is the Gateway's condition `OWN_ADDRESS`."""
+    """Return a Gateway's status. `sharing` is its `OWN_ADDRESS` condition."""
     accepted, programmed = _accepted(entries, "Invalid")
     if sharing["status"] == "True":
         assigned, missing = _own_addresses(gateway, addressing, references)
@@ -46,8 +46,10 @@ def gateway_status(
         programmed = condition("Programmed", False, missing.reason, missing.message)
     conditions = [accepted, programmed, _resolved(gateway, entries, references), sharing]
     if any(entry.client_validation is not None and entry.client_validation.optional for entry in entries):
-        why = "clients without a valid certificate are served, because tls.frontend has the mode AllowInsecureFallback"
-        conditions.append(condition("InsecureFrontendValidationMode", True, "ConfigurationChanged", why))
+        message = (
+            "clients without a valid certificate are served, because tls.frontend has the mode AllowInsecureFallback"
+        )
+        conditions.append(condition("InsecureFrontendValidationMode", True, "ConfigurationChanged", message))
     return {
         "addresses": [{"type": "IPAddress", "value": address} for address in assigned[:MAX_ADDRESSES]],
         "conditions": conditions,
@@ -66,7 +68,7 @@ def set_status(entries: Sequence[ListenerState] | None, problem: Problem | None)
 
 
 def _accepted(entries: Sequence[ListenerState], unprogrammed_reason: str) -> tuple[Condition, Condition]:
-    """The conditions Accepted and Programmed for the owner of these listeners."""
+    """Return the conditions Accepted and Programmed for the owner of these listeners."""
     serves = any(entry.serves for entry in entries)
     names = ", ".join(entry.listener.name for entry in entries if not entry.serves)
     message = f"invalid listeners: {names}; see their conditions" if names else ""
@@ -88,10 +90,10 @@ def _resolved(gateway: Gateway, entries: Iterable[ListenerState], references: Re
 
 
 def _shared_addresses(gateway: Gateway, addressing: Addressing) -> tuple[Sequence[str], Problem | None]:
-    if wanted := addresses.requested(gateway):
-        usable = [address for address in wanted if address in addressing.shared or address in addressing.nodes]
-        others = ", ".join(address for address in wanted if address not in usable)
-        return usable, Problem("AddressNotUsable", f"no node has the address {others}") if others else None
+    if requested := addresses.requested(gateway):
+        usable = [address for address in requested if address in addressing.shared or address in addressing.nodes]
+        unusable = ", ".join(address for address in requested if address not in usable)
+        return usable, Problem("AddressNotUsable", f"no node has the address {unusable}") if unusable else None
     if not addressing.shared:
         return (), Problem("AddressNotAssigned", "no node is available to provide an address")
     return addressing.shared, None
@@ -102,20 +104,22 @@ def _own_addresses(
 ) -> tuple[Sequence[str], Problem | None]:
     service, name = addresses.service_of(gateway, references.lookup), addresses.service_name(gateway)
     balancers = service.status.load_balancer.ingress if service is not None and addresses.is_managed(service) else ()
-    assigned, wanted = [balancer.ip for balancer in balancers if balancer.ip], addresses.requested(gateway)
-    if (why := addressing.problems.get(gateway.key)) is not None:
-        return assigned, Problem("AddressNotAssigned", f"cannot write the Gateway's Service {name}: {why}")
-    if len(set(wanted)) > 1:
+    assigned, requested = [balancer.ip for balancer in balancers if balancer.ip], addresses.requested(gateway)
+    if (message := addressing.problems.get(gateway.key)) is not None:
+        return assigned, Problem("AddressNotAssigned", f"cannot write the Gateway's Service {name}: {message}")
+    if len(set(requested)) > 1:
         return assigned, Problem("AddressNotUsable", "a Gateway can request only one address of the load balancer")
-    if wanted and wanted[0] not in assigned:
-        why = f"Service {name} does not have the address {wanted[0]}. It must be a free address of the load balancer"
-        return assigned, Problem("AddressNotUsable", why)
+    if requested and requested[0] not in assigned:
+        message = (
+            f"Service {name} does not have the address {requested[0]}. It must be a free address of the load balancer"
+        )
+        return assigned, Problem("AddressNotUsable", message)
     if not assigned:
-        why = (
+        message = (
             f"Service {name} has no address yet. If the load balancer has none left, add addresses to its pool, or "
             f"annotate this Gateway with {SHARED_ADDRESS}=true"
         )
-        return (), Problem("AddressNotAssigned", why)
+        return (), Problem("AddressNotAssigned", message)
     return assigned, None
 
 
@@ -126,12 +130,12 @@ def sharing_conditions(
     *,
     has_pool: bool,
 ) -> dict[str, Condition]:
-    """The condition `OWN_ADDRESS` by Gateway."""
+    """Return the condition `OWN_ADDRESS` by Gateway."""
     users: dict[tuple[str, int], dict[str, Gateway]] = {}
-    own = set()
+    with_own_address = set()
     for entry in listeners:
         if entry.own is not None:
-            own.add(entry.gateway.key)
+            with_own_address.add(entry.gateway.key)
         elif entry.serves:
             users.setdefault((entry.transport, entry.listener.port), {})[entry.gateway.key] = entry.gateway
     remedy = (
@@ -141,29 +145,29 @@ def sharing_conditions(
     )
     conditions = {}
     for gateway in gateways:
-        if gateway.key in own:
+        if gateway.key in with_own_address:
             conditions[gateway.key] = condition(OWN_ADDRESS, True, "OwnAddress")
         elif neighbour := _neighbour(gateway, users, ingress_ports):
-            why = f"this Gateway shares {neighbour}, so the routes of each also answer for the other; {remedy}"
-            conditions[gateway.key] = condition(OWN_ADDRESS, False, ROUTES_SHARED, why)
+            message = f"this Gateway shares {neighbour}, so the routes of each also answer for the other; {remedy}"
+            conditions[gateway.key] = condition(OWN_ADDRESS, False, ROUTES_SHARED, message)
         else:
-            why = "this Gateway uses the address of the Ingresses, and nothing else uses its ports"
-            conditions[gateway.key] = condition(OWN_ADDRESS, False, "SharedAddress", why)
+            message = "this Gateway uses the address of the Ingresses, and nothing else uses its ports"
+            conditions[gateway.key] = condition(OWN_ADDRESS, False, "SharedAddress", message)
     return conditions
 
 
 def _neighbour(
     gateway: Gateway, users: Mapping[tuple[str, int], Mapping[str, Gateway]], ingress_ports: Collection[tuple[str, int]]
 ) -> str:
-    """A port of the Gateway and another user of it. Gateways of other namespaces are not named."""
-    for place, gateways in users.items():
+    """Describe a port that the Gateway shares, and with whom, or return "". Other namespaces' Gateways are not named."""
+    for port, gateways in users.items():
         if gateway.key not in gateways:
             continue
         for other in gateways.values():
             if other is not gateway:
-                is_near = other.namespace == gateway.namespace
-                name = f"Gateway {other.name}" if is_near else f"a Gateway in namespace {other.namespace}"
-                return f"its address and port {place[1]} with {name}"
-        if place in ingress_ports:
-            return f"its address and port {place[1]} with the Ingresses"
+                same_namespace = other.namespace == gateway.namespace
+                name = f"Gateway {other.name}" if same_namespace else f"a Gateway in namespace {other.namespace}"
+                return f"its address and port {port[1]} with {name}"
+        if port in ingress_ports:
+            return f"its address and port {port[1]} with the Ingresses"
     return ""

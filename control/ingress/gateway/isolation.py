@@ -21,16 +21,16 @@ class ListenerDomains:
     domains: set[str] = field(default_factory=set)
 
     def listener_of(self, domain: str) -> str | None:
-        """The domain of the listener that a domain's requests belong to."""
+        """Return the domain of the listener that a domain's requests belong to."""
         return next((name for name in covering(domain) if name in self.domains), None)
 
     def guard(self, domain: str) -> tuple[Route, ...]:
-        """The route for requests that arrive on another listener's TLS connection. After 421, clients open a new one."""
+        """Return a 421 route for requests on another listener's TLS connection. Clients then open a new connection."""
         listener = self.listener_of(domain)
         if not self.tls or listener is None or len(self.domains) == 1:
             return ()
-        elsewhere = TextMatch(name=LISTENER_HEADER, value=listener, inverted=True)
-        return (Route(name="misdirected-request", match=RequestMatch(headers=(elsewhere,)), status=421),)
+        other_listener = TextMatch(name=LISTENER_HEADER, value=listener, inverted=True)
+        return (Route(name="misdirected-request", match=RequestMatch(headers=(other_listener,)), status=421),)
 
 
 def by_table(listeners: Iterable[ListenerState]) -> dict[str, ListenerDomains]:

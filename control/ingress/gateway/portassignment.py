@@ -18,12 +18,12 @@ from steersman_common.nodebalancer import RESERVED_PORTS
 RESERVED: Final = RESERVED_PORTS | {53}  # a proxy listens on all addresses, including that of the cluster's DNS
 CHALLENGE_PORT: Final = ("TCP", 80)  # where an ACME CA validates host names
 
-Claims = dict[tuple[str, int], str]  # transport and port -> what it carries
+Claims = dict[tuple[str, int], str]  # (transport, port) -> protocol
 
 
 @dataclass(slots=True)
 class Assignment:
-    """Who has which port.
+    """The result of assigning ports to listeners.
 
     Attributes:
         holders: the first listener on each shared port, such as "TCP/443".
@@ -47,7 +47,7 @@ def assign(
     previous_users: Mapping[str, str],
     previous_proxy_ports: Mapping[str, int],
 ) -> Assignment:
-    """Listeners that get no port are refused. A port stays with those who had it."""
+    """Assign ports, and refuse the listeners that get none. A port's previous users keep it."""
     needed = _needed_proxy_ports(listeners)
     assignment = Assignment(
         proxy_ports={key: previous_proxy_ports[key] for key in needed if key in previous_proxy_ports}
@@ -56,14 +56,14 @@ def assign(
     claims = dict(ingress_ports)
     _share([entry for entry in listeners if entry.own is None], claims, taken, previous_users, assignment)
     taken |= {number for _, number in claims}
-    for key, (own, place) in needed.items():
+    for key, (own, port) in needed.items():
         if (number := assignment.proxy_ports.get(key) or free_proxy_port(key, taken)) is not None:
-            own.proxy_ports[place] = assignment.proxy_ports[key] = number
+            own.proxy_ports[port] = assignment.proxy_ports[key] = number
             taken.add(number)
     for entry in listeners:
         if entry.own is not None and (entry.transport, entry.listener.port) not in entry.own.proxy_ports:
-            why = f"all {len(PROXY_PORTS)} proxy ports for Gateways with their own address are in use"
-            entry.refused = Problem("PortUnavailable", why)
+            message = f"all {len(PROXY_PORTS)} proxy ports for Gateways with their own address are in use"
+            entry.refused = Problem("PortUnavailable", message)
     return assignment
 
 
@@ -73,8 +73,8 @@ def _needed_proxy_ports(listeners: Iterable[ListenerState]) -> dict[str, tuple[O
     for entry in listeners:
         if (own := entry.own) is not None:
             own.listening.add(listener_port := (entry.transport, entry.listener.port))
-            for place in (listener_port, CHALLENGE_PORT) if entry.terminates else (listener_port,):
-                needed[own.port_key(*place)] = own, place
+            for port in (listener_port, CHALLENGE_PORT) if entry.terminates else (listener_port,):
+                needed[own.port_key(*port)] = own, port
     return needed
 
 
@@ -98,12 +98,12 @@ def _share(
 
 
 def _claim(entry: ListenerState, claims: Claims, proxy_ports: Collection[int]) -> None:
-    """Take a listener's port, or find that it is taken: by another Gateway or by Ingresses."""
+    """Claim a listener's port, or refuse the listener if the port is reserved or in use."""
     number = entry.listener.port
-    place, carries = (entry.transport, number), PORT_PROTOCOLS[entry.listener.protocol]
+    port, protocol = (entry.transport, number), PORT_PROTOCOLS[entry.listener.protocol]
     if number in RESERVED:
         entry.refused = Problem("PortUnavailable", f"port {number} is reserved on the cluster's hosts")
-    elif number in proxy_ports or (place in claims and (claims[place] != carries or carries in ("tcp", "udp"))):
+    elif number in proxy_ports or (port in claims and (claims[port] != protocol or protocol in ("tcp", "udp"))):
         entry.refused = Problem("PortUnavailable", f"port {number} is in use by another Gateway or Ingress")
     else:
-        claims[place] = carries
+        claims[port] = protocol

@@ -1,4 +1,4 @@
-"""What ingress-nginx's annotations and settings mean, as parts of the routing model. `scripts/compare-nginx` tests it.
+"""Translates ingress-nginx's annotations and settings into the routing model. `scripts/compare-nginx` tests this.
 
     values           reads and checks single values            annotations      all annotations of one Ingress
     globalsettings   the ConfigMap for all Ingresses           variables        nginx's variables in values

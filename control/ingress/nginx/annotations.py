@@ -1,9 +1,9 @@
 """Translates ingress-nginx annotations into settings for the routes of an Ingress.
 
-What they mean, their defaults and their units are ingress-nginx's. An unsupported one is reported to the Ingress'
-author as a problem; when it was to protect something (`ACCESS_CONTROLS`), or has a value that makes no sense, requests are
-refused: to serve them would open what was meant to be closed. Snippets are configuration of nginx itself, which nothing
-else can run: an Ingress with one is refused when it is written (`control.admission.ingressannotations`).
+Their meanings, defaults and units are those of ingress-nginx. An unsupported annotation is reported as a problem. If an
+annotation that restricts access is unsupported (`ACCESS_CONTROLS`) or invalid, requests are rejected, so that a protected
+backend is never exposed. Snippets are raw nginx configuration, so admission rejects an Ingress that has one
+(`control.admission.ingressannotations`).
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ ACCESS_CONTROLS: Final = frozenset(
         "satisfy",
     )
 )
-# These tune nginx's buffers and the like, or ask for what is done anyway.
+# These tune nginx's internals, or request the default behaviour.
 NO_EFFECT: Final = frozenset(
     (
         "auth-keepalive",
@@ -69,7 +69,7 @@ NO_EFFECT: Final = frozenset(
         "ssl-prefer-server-ciphers",
     )
 )
-# These are unsupported, except with the value that asks for what is done anyway.
+# These are unsupported, except with the value that matches the default behaviour.
 HARMLESS_VALUES: Final = {
     "connection-proxy-header": "keep-alive",
     "enable-access-log": "true",
@@ -116,7 +116,7 @@ HASH_VARIABLES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What annotations say about all routes of an Ingress. `route` and `backend` are what the routes are made from."""
+    """The annotation settings for all routes of an Ingress. `route` and `backend` are the templates for its routes."""
 
     route: Route
     backend: Backend = field(default_factory=Backend)
@@ -132,25 +132,25 @@ class Settings:
     problems: tuple[str, ...] = ()
 
 
-def _report_unsupported(read: Annotations) -> None:
-    for name in sorted(read.unread() - NO_EFFECT):
-        if read.raw(name).lower() == HARMLESS_VALUES.get(name):
+def _report_unsupported(reader: Annotations) -> None:
+    for name in sorted(reader.unread() - NO_EFFECT):
+        if reader.raw(name).lower() == HARMLESS_VALUES.get(name):
             continue
         if name in SNIPPETS:
-            read.problems.append(snippet_problem(name))
-            read.refused = True
+            reader.problems.append(snippet_problem(name))
+            reader.refused = True
         elif name in ACCESS_CONTROLS:
-            read.problems.append(
+            reader.problems.append(
                 f"annotation {PREFIX}{name} is not supported; requests are rejected, because the annotation "
                 "restricts access"
             )
-            read.refused = True
+            reader.refused = True
         else:
-            read.problems.append(f"annotation {PREFIX}{name} is not supported")
+            reader.problems.append(f"annotation {PREFIX}{name} is not supported")
 
 
 def snippet_problem(name: str) -> str:
-    """Why a snippet is refused."""
+    """Return the message for a rejected snippet annotation."""
     return (
         f"annotation {PREFIX}{name} is not allowed: snippets are raw nginx configuration, and would run with the "
         "proxy's privileges"
@@ -158,118 +158,118 @@ def snippet_problem(name: str) -> str:
 
 
 def settings_of(ingress: Ingress, cluster: GlobalSettings = DEFAULT_SETTINGS) -> Settings:
-    """What an Ingress' annotations and the cluster's global settings say."""
+    """Return an Ingress's settings, from its annotations and the cluster's global settings."""
     name = f"ingress/{ingress.key}"
     annotations = ingress.metadata.annotations
     if cluster is DEFAULT_SETTINGS and not any(key.startswith(PREFIX) for key in annotations):
         return Settings(Route(name=name, idle_timeout=IDLE_S, merge_slashes=True))
-    read = Annotations(annotations, cluster.defaults)
+    reader = Annotations(annotations, cluster.defaults)
     constants = {"namespace": ingress.namespace, "ingress_name": ingress.name}
-    hash_by = _hash_by(read)
+    hash_by = _hash_by(reader)
     route = Route(
         name=name,
-        redirect=rewrites.redirect(read, constants),
-        request_headers=_request_headers(read, cluster),
+        redirect=rewrites.redirect(reader, constants),
+        request_headers=_request_headers(reader, cluster),
         response_headers=cluster.response_headers,
-        idle_timeout=_idle_timeout(read),
-        retries=_retries(read),
+        idle_timeout=_idle_timeout(reader),
+        retries=_retries(reader),
         hash_by=hash_by,
-        cors=_cors(read),
-        allowed=_allowed(read),
-        denied=read.cidrs("denylist-source-range") + cluster.blocked,
-        limits=_limits(read, cluster.limit_status),
-        external_auth=authentication.external(read, constants),
-        basic_auth=authentication.basic(read, ingress.namespace),
-        max_body=_size(read, "proxy-body-size"),
-        max_connections=read.number("limit-connections"),
+        cors=_cors(reader),
+        allowed=_allowed(reader),
+        denied=reader.cidrs("denylist-source-range") + cluster.blocked,
+        limits=_limits(reader, cluster.limit_status),
+        external_auth=authentication.external(reader, constants),
+        basic_auth=authentication.basic(reader, ingress.namespace),
+        max_body=_size(reader, "proxy-body-size"),
+        max_connections=reader.number("limit-connections"),
         merge_slashes=True,
     )
     backend = replace(
-        _backend(read, ingress.namespace),
-        connect_timeout=read.seconds("proxy-connect-timeout") or Backend().connect_timeout,
+        _backend(reader, ingress.namespace),
+        connect_timeout=reader.seconds("proxy-connect-timeout") or Backend().connect_timeout,
         sticky=bool(hash_by),
     )
     settings = Settings(
         route,
         backend,
-        regex=read.flag("use-regex"),
-        rewrite_target=rewrites.target(read, constants),
-        upstream_vhost=_upstream_vhost(read, constants),
-        app_root=rewrites.app_root(read),
-        ssl_redirect=read.flag("ssl-redirect", default=True),
-        force_ssl_redirect=read.flag("force-ssl-redirect"),
-        ssl_passthrough=read.flag("ssl-passthrough"),
-        from_to_www_redirect=read.flag("from-to-www-redirect"),
-        canary=canaries.canary_of(read),
+        regex=reader.flag("use-regex"),
+        rewrite_target=rewrites.target(reader, constants),
+        upstream_vhost=_upstream_vhost(reader, constants),
+        app_root=rewrites.app_root(reader),
+        ssl_redirect=reader.flag("ssl-redirect", default=True),
+        force_ssl_redirect=reader.flag("force-ssl-redirect"),
+        ssl_passthrough=reader.flag("ssl-passthrough"),
+        from_to_www_redirect=reader.flag("from-to-www-redirect"),
+        canary=canaries.canary_of(reader),
     )
-    _report_unsupported(read)
-    if read.refused or cluster.refused:
+    _report_unsupported(reader)
+    if reader.refused or cluster.refused:
         route = Route(name=name, status=REFUSED, merge_slashes=True)
-    return dataclasses.replace(settings, route=route, problems=tuple(read.problems))
+    return dataclasses.replace(settings, route=route, problems=tuple(reader.problems))
 
 
 # --- by topic -------------------------------------------------------------------------------------------------------
 
 
-def _request_headers(read: Annotations, cluster: GlobalSettings) -> HeaderChanges | None:
-    prefix = read.text("x-forwarded-prefix")
+def _request_headers(reader: Annotations, cluster: GlobalSettings) -> HeaderChanges | None:
+    prefix = reader.text("x-forwarded-prefix")
     if "$" in prefix:
-        read.invalid("x-forwarded-prefix", "using a variable, which is not supported here")
+        reader.invalid("x-forwarded-prefix", "using a variable, which is not supported here")
         prefix = ""
     headers = (*cluster.request_headers, *([("X-Forwarded-Prefix", prefix)] if prefix else []))
     return HeaderChanges(set=headers) if headers else None
 
 
-def _upstream_vhost(read: Annotations, constants: Mapping[str, str]) -> str:
-    """The Host for the backend, in which the variables of the path's Service remain."""
-    host = variables.expand(read.text("upstream-vhost", syntax=HOST), constants)
+def _upstream_vhost(reader: Annotations, constants: Mapping[str, str]) -> str:
+    """Return the Host header for the backend. $service_name and $service_port are expanded later, for each path."""
+    host = variables.expand(reader.text("upstream-vhost", syntax=HOST), constants)
     if host in variables.HOSTS:
         return ""
     if unknown := variables.names(host) - {"service_name", "service_port"}:
-        read.invalid("upstream-vhost", f"using the unsupported variable ${min(unknown)}")
+        reader.invalid("upstream-vhost", f"using the unsupported variable ${min(unknown)}")
         return ""
     return host
 
 
-def _idle_timeout(read: Annotations) -> float:
+def _idle_timeout(reader: Annotations) -> float:
     """Envoy has one timeout for both directions."""
-    reading, sending = read.seconds("proxy-read-timeout"), read.seconds("proxy-send-timeout")
+    reading, sending = reader.seconds("proxy-read-timeout"), reader.seconds("proxy-send-timeout")
     return max(sending or 0, IDLE_S) if reading is None else reading
 
 
-def _allowed(read: Annotations) -> tuple[str, ...]:
-    current, former = read.cidrs("allowlist-source-range"), read.cidrs("whitelist-source-range")
+def _allowed(reader: Annotations) -> tuple[str, ...]:
+    current, former = reader.cidrs("allowlist-source-range"), reader.cidrs("whitelist-source-range")
     return current or former
 
 
-def _retries(read: Annotations) -> Retries | None:
-    """`proxy-next-upstream` says when another endpoint is tried, `-tries` how often in all."""
-    when, tries = read.raw("proxy-next-upstream").split(), read.number("proxy-next-upstream-tries", 3) or 3
-    if "off" in when:
+def _retries(reader: Annotations) -> Retries | None:
+    """Return the retry policy from `proxy-next-upstream` (the conditions) and `-tries` (the total number of attempts)."""
+    conditions, tries = reader.raw("proxy-next-upstream").split(), reader.number("proxy-next-upstream-tries", 3) or 3
+    if "off" in conditions:
         return Retries(attempts=0)
-    codes = tuple(int(word.removeprefix("http_")) for word in when if re.fullmatch(r"http_[1-5][0-9]{2}", word))
+    codes = tuple(int(word.removeprefix("http_")) for word in conditions if re.fullmatch(r"http_[1-5][0-9]{2}", word))
     if len(codes) < len(
-        [word for word in when if word not in ("error", "timeout", "invalid_header", "non_idempotent")]
+        [word for word in conditions if word not in ("error", "timeout", "invalid_header", "non_idempotent")]
     ):
-        read.invalid("proxy-next-upstream", "not a list of conditions such as: error timeout http_503")
+        reader.invalid("proxy-next-upstream", "not a list of conditions such as: error timeout http_503")
         codes = ()
     if not codes and tries == 3:
         return None
-    return Retries(attempts=tries - 1, codes=codes, idempotent_only="non_idempotent" not in when)
+    return Retries(attempts=tries - 1, codes=codes, idempotent_only="non_idempotent" not in conditions)
 
 
-def _backend(read: Annotations, namespace: str) -> Backend:
-    protocol = read.text("backend-protocol", "HTTP").upper()
+def _backend(reader: Annotations, namespace: str) -> Backend:
+    protocol = reader.text("backend-protocol", "HTTP").upper()
     if protocol not in ("HTTP", "HTTPS", "GRPC", "GRPCS"):
-        read.invalid("backend-protocol", "not supported: use HTTP, HTTPS, GRPC or GRPCS")
+        reader.invalid("backend-protocol", "not supported: use HTTP, HTTPS, GRPC or GRPCS")
         protocol = "HTTP"
-    secret = read.secret("proxy-ssl-secret", namespace)
-    verify = read.raw("proxy-ssl-verify").lower()
+    secret = reader.secret("proxy-ssl-secret", namespace)
+    verify = reader.raw("proxy-ssl-verify").lower()
     if verify not in ("", "on", "off"):
-        read.invalid("proxy-ssl-verify", "neither on nor off")
+        reader.invalid("proxy-ssl-verify", "neither on nor off")
     verified = verify == "on"
     tls = BackendTLS(
-        hostname=read.text("proxy-ssl-name", syntax=HOST),
+        hostname=reader.text("proxy-ssl-name", syntax=HOST),
         verified=verified,
         authorities=(f"Secret/{secret}",) if secret and verified else (),
         certificate=secret,
@@ -277,85 +277,85 @@ def _backend(read: Annotations, namespace: str) -> Backend:
     return Backend(protocol="http2" if "GRPC" in protocol else "", tls=tls if protocol.endswith("S") else None)
 
 
-def _hash_by(read: Annotations) -> tuple[HashBy, ...]:
-    affinity, mode = read.raw("affinity"), read.raw("affinity-mode")
+def _hash_by(reader: Annotations) -> tuple[HashBy, ...]:
+    affinity, mode = reader.raw("affinity"), reader.raw("affinity-mode")
     if affinity not in ("", "cookie"):
-        read.invalid("affinity", "not supported: use cookie")
+        reader.invalid("affinity", "not supported: use cookie")
     if mode not in ("", "balanced", "persistent"):
-        read.invalid("affinity-mode", "neither balanced nor persistent")
+        reader.invalid("affinity-mode", "neither balanced nor persistent")
     attributes = [
         (name, value)
         for name in ("SameSite", "Domain")
-        if (value := read.text(f"session-cookie-{name.lower()}", syntax=COOKIE_ATTRIBUTE))
+        if (value := reader.text(f"session-cookie-{name.lower()}", syntax=COOKIE_ATTRIBUTE))
     ]
-    if read.flag("session-cookie-secure"):
+    if reader.flag("session-cookie-secure"):
         attributes.append(("Secure", ""))
-    ages = read.number("session-cookie-max-age"), read.number("session-cookie-expires")
+    ages = reader.number("session-cookie-max-age"), reader.number("session-cookie-expires")
     cookie = HashBy(
         kind="cookie",
-        name=read.text("session-cookie-name", "INGRESSCOOKIE", TOKEN),
+        name=reader.text("session-cookie-name", "INGRESSCOOKIE", TOKEN),
         ttl=float(ages[0] or ages[1]),
-        path=read.text("session-cookie-path", syntax=COOKIE_ATTRIBUTE),
+        path=reader.text("session-cookie-path", syntax=COOKIE_ATTRIBUTE),
         attributes=tuple(attributes),
         persistent=mode == "persistent",
     )
-    hashed = _hashed(read, read.text("upstream-hash-by"))
+    hashed = _hashed(reader, reader.text("upstream-hash-by"))
     return (cookie,) if affinity == "cookie" else tuple(hashed)
 
 
-def _hashed(read: Annotations, text: str) -> list[HashBy]:
-    """Nginx's variables, in any mixture."""
-    found = []
+def _hashed(reader: Annotations, text: str) -> list[HashBy]:
+    """Translate the nginx variables in `upstream-hash-by` into hash keys."""
+    keys = []
     for word in re.findall(r"\$\{?\w+\}?", text):
         variable = "$" + word.strip("${}")
         kind, _, name = variable[1:].partition("_")
         if variable in HASH_VARIABLES:
-            found.append(HASH_VARIABLES[variable])
+            keys.append(HASH_VARIABLES[variable])
         elif kind in ("http", "cookie", "arg") and name:
             kinds = {"http": "header", "cookie": "cookie", "arg": "query"}
-            found.append(HashBy(kind=kinds[kind], name=name.replace("_", "-") if kind == "http" else name))
+            keys.append(HashBy(kind=kinds[kind], name=name.replace("_", "-") if kind == "http" else name))
         else:
-            read.invalid("upstream-hash-by", f"using the unsupported variable {variable}")
-    return found
+            reader.invalid("upstream-hash-by", f"using the unsupported variable {variable}")
+    return keys
 
 
-def _limits(read: Annotations, status: int) -> tuple[RateLimit, ...]:
-    """Nginx lets the burst and one more request pass at once."""
-    multiplier = read.number("limit-burst-multiplier") or BURST
+def _limits(reader: Annotations, status: int) -> tuple[RateLimit, ...]:
+    """Return the rate limits. As in nginx, the burst plus one request may pass at once."""
+    multiplier = reader.number("limit-burst-multiplier") or BURST
     limits = []
     for name, seconds in (("limit-rps", 1), ("limit-rpm", 60)):
-        if count := read.number(name):
+        if count := reader.number(name):
             burst = min(count * multiplier + 1 - count, MAX_NUMBER)
             limits.append(RateLimit(requests=count, seconds=seconds, burst=burst, status=status))
     return tuple(limits)
 
 
-def _cors(read: Annotations) -> CrossOrigin | None:
-    written = read.words("cors-allow-origin") if read.raw("cors-allow-origin") else ("*",)
+def _cors(reader: Annotations) -> CrossOrigin | None:
+    written = reader.words("cors-allow-origin") if reader.raw("cors-allow-origin") else ("*",)
     origins = tuple(filter(CORS_ORIGIN.fullmatch, written))
     if origins != written:
-        read.problems.append(
-            f"{read.label('cors-allow-origin')}: {min(set(written) - set(origins))[:100]!r} is ignored: write an origin "
+        reader.problems.append(
+            f"{reader.label('cors-allow-origin')}: {min(set(written) - set(origins))[:100]!r} is ignored: write an origin "
             "such as https://shop.example or https://*.shop.example, without a path"
         )
     cors = CrossOrigin(
         origins=("*",) if "*" in origins else origins,
-        methods=read.words("cors-allow-methods") or CORS_METHODS,
-        headers=read.words("cors-allow-headers") or CORS_HEADERS,
-        exposed=read.words("cors-expose-headers"),
-        max_age=read.number("cors-max-age", CORS_MAX_AGE_S),
-        credentials=read.flag("cors-allow-credentials", default=True),
+        methods=reader.words("cors-allow-methods") or CORS_METHODS,
+        headers=reader.words("cors-allow-headers") or CORS_HEADERS,
+        exposed=reader.words("cors-expose-headers"),
+        max_age=reader.number("cors-max-age", CORS_MAX_AGE_S),
+        credentials=reader.flag("cors-allow-credentials", default=True),
         every_response=True,
     )
-    return cors if read.flag("enable-cors") and origins else None
+    return cors if reader.flag("enable-cors") and origins else None
 
 
-def _size(read: Annotations, name: str) -> int:
-    """Bytes, as nginx writes them: 8m, 512k."""
-    text = read.raw(name)
+def _size(reader: Annotations, name: str) -> int:
+    """Parse an nginx size such as 8m or 512k into bytes. Return 0 if it is unset or invalid."""
+    text = reader.raw(name)
     match = re.fullmatch(r"([0-9]{1,18})([kKmMgG]?)", text)
     if match is not None and (size := int(match[1]) << SIZE_SHIFTS[match[2].lower()]) <= MAX_SIZE:
         return size
     if text:
-        read.invalid(name, "not a size such as 8m")
+        reader.invalid(name, "not a size such as 8m")
     return 0

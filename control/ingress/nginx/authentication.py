@@ -18,32 +18,32 @@ ORIGIN: Final = re.compile(r"\w+://.*?(?=[/?]|\$\{(request_)?uri\}|$)")
 SERVICE_HOST: Final = re.compile(r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?\.?")
 
 
-def external(read: Annotations, constants: Mapping[str, str]) -> ExternalAuth | None:
-    """The server of `auth-url`, or else that of the global setting `global-auth-url`."""
-    uses_global = read.flag("enable-global-auth", default=True) and not read.has("auth-url")
-    prefix = "global-auth" if uses_global and read.raw("global-auth-url") else "auth"
-    url = variables.template(read, f"{prefix}-url", constants, refuse=True)
-    method = read.text(f"{prefix}-method", "GET", TOKEN)
-    signin = variables.template(read, f"{prefix}-signin", constants)
-    parameter = read.text(f"{prefix}-signin-redirect-param", "rd", PARAMETER)
-    forward = read.words(f"{prefix}-response-headers", TOKEN, refuse=True)  # or clients could set these themselves
-    request_redirect = variables.template(read, f"{prefix}-request-redirect", constants)
-    always_set_cookie = read.flag(f"{prefix}-always-set-cookie")
+def external(reader: Annotations, constants: Mapping[str, str]) -> ExternalAuth | None:
+    """Return the server of `auth-url`, or else that of the global setting `global-auth-url`."""
+    uses_global = reader.flag("enable-global-auth", default=True) and not reader.has("auth-url")
+    prefix = "global-auth" if uses_global and reader.raw("global-auth-url") else "auth"
+    url = variables.template(reader, f"{prefix}-url", constants, refuse=True)
+    method = reader.text(f"{prefix}-method", "GET", TOKEN)
+    signin = variables.template(reader, f"{prefix}-signin", constants)
+    parameter = reader.text(f"{prefix}-signin-redirect-param", "rd", PARAMETER)
+    forward = reader.words(f"{prefix}-response-headers", TOKEN, refuse=True)  # or clients could set these themselves
+    request_redirect = variables.template(reader, f"{prefix}-request-redirect", constants)
+    always_set_cookie = reader.flag(f"{prefix}-always-set-cookie")
     if not url:
         return None
-    own = OWN_HOST.match(url)  # the host that was asked for: the proxy asks itself
-    url = url.replace(own[2], "127.0.0.1", 1) if own else url
-    end = ORIGIN.match(url)
-    origin, path = (url[: end.end()], url[end.end() :]) if end else ("", "")
+    own_host = OWN_HOST.match(url)  # the URL uses the request's host, so the proxy calls itself
+    url = url.replace(own_host[2], "127.0.0.1", 1) if own_host else url
+    origin_match = ORIGIN.match(url)
+    origin, path = (url[: origin_match.end()], url[origin_match.end() :]) if origin_match else ("", "")
     parts = split_url(origin)
     if parts is None or parts.scheme not in ("http", "https") or not parts.hostname or "$" in origin:
-        read.invalid(f"{prefix}-url", "not an http or https URL with a fixed host or $host", refuse=True)
+        reader.invalid(f"{prefix}-url", "not an http or https URL with a fixed host or $host", refuse=True)
         return None
     if not HOST.pattern.fullmatch(parts.hostname):
-        read.invalid(f"{prefix}-url", f"not a URL with {HOST.description}", refuse=True)
+        reader.invalid(f"{prefix}-url", f"not a URL with {HOST.description}", refuse=True)
         return None
     port = parts.port or (443 if parts.scheme == "https" else 80)
-    tls = BackendTLS(hostname="" if own else parts.hostname) if parts.scheme == "https" else None
+    tls = BackendTLS(hostname="" if own_host else parts.hostname) if parts.scheme == "https" else None
     service = SERVICE_HOST.fullmatch(parts.hostname)
     if service is not None:
         backend = Backend(service=f"{service[2]}/{service[1]}", port=str(port), tls=tls)
@@ -51,7 +51,7 @@ def external(read: Annotations, constants: Mapping[str, str]) -> ExternalAuth | 
         backend = Backend(address=f"{parts.hostname}:{port}", tls=tls)
     return ExternalAuth(
         backend=backend,
-        host="" if own else f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname,
+        host="" if own_host else f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname,
         path=path if path.startswith(("/", "$")) else f"/{path}",
         method=method,
         signin=re.sub(r"\$\{(\w+)\}(?!\w)", r"$\1", signin),  # agents of version 0.2 know only this form
@@ -62,17 +62,17 @@ def external(read: Annotations, constants: Mapping[str, str]) -> ExternalAuth | 
     )
 
 
-def basic(read: Annotations, namespace: str) -> BasicAuth | None:
-    kind, secret, realm = read.raw("auth-type"), read.secret("auth-secret", namespace), read.text("auth-realm")
-    layout = read.raw("auth-secret-type")
+def basic(reader: Annotations, namespace: str) -> BasicAuth | None:
+    kind, secret, realm = reader.raw("auth-type"), reader.secret("auth-secret", namespace), reader.text("auth-realm")
+    layout = reader.raw("auth-secret-type")
     if layout not in ("", "auth-file", "auth-map"):
-        read.invalid("auth-secret-type", "neither auth-file nor auth-map")
+        reader.invalid("auth-secret-type", "neither auth-file nor auth-map")
     if not kind:
         return None
     if kind != "basic":
-        read.invalid("auth-type", "not supported: use basic", refuse=True)
+        reader.invalid("auth-type", "not supported: use basic", refuse=True)
         return None
     if not secret:
-        read.invalid("auth-type", "missing its Secret: set the annotation auth-secret", refuse=True)
+        reader.invalid("auth-type", "missing its Secret: set the annotation auth-secret", refuse=True)
         return None
     return BasicAuth(secret=secret, realm=realm, by_user=layout == "auth-map")

@@ -24,7 +24,7 @@ BY_COOKIE, BY_HEADER, BY_SESSION = 2, 4, 6  # the urgency of each rule; the gaps
 
 @dataclass(frozen=True, slots=True)
 class Canary:
-    """Which requests a canary takes: those of its sessions if it is `sticky`, then by header, by cookie, and a share."""
+    """Selects a canary's requests: by session if it is `sticky`, then by header, by cookie, and finally by weight."""
 
     header: str = ""
     value: str = ""
@@ -35,39 +35,39 @@ class Canary:
     sticky: bool = True
 
 
-def canary_of(read: Annotations) -> Canary | None:
-    header, pattern = read.text("canary-by-header", syntax=TOKEN), read.text("canary-by-header-pattern")
-    if pattern and (why := Expressions().problem(pattern)):
-        read.invalid("canary-by-header-pattern", f"not a usable regular expression: {why}")
+def canary_of(reader: Annotations) -> Canary | None:
+    header, pattern = reader.text("canary-by-header", syntax=TOKEN), reader.text("canary-by-header-pattern")
+    if pattern and (problem := Expressions().problem(pattern)):
+        reader.invalid("canary-by-header-pattern", f"not a usable regular expression: {problem}")
         header = pattern = ""
-    behavior = read.raw("affinity-canary-behavior")
+    behavior = reader.raw("affinity-canary-behavior")
     if behavior not in ("", "sticky", "legacy"):
-        read.invalid("affinity-canary-behavior", "neither sticky nor legacy")
+        reader.invalid("affinity-canary-behavior", "neither sticky nor legacy")
     canary = Canary(
         header=header,
-        value=read.text("canary-by-header-value"),
+        value=reader.text("canary-by-header-value"),
         pattern=pattern,
-        cookie=read.text("canary-by-cookie", syntax=TOKEN),
-        weight=read.number("canary-weight"),
-        total=max(read.number("canary-weight-total"), MIN_TOTAL),
+        cookie=reader.text("canary-by-cookie", syntax=TOKEN),
+        weight=reader.number("canary-weight"),
+        total=max(reader.number("canary-weight-total"), MIN_TOTAL),
         sticky=behavior != "legacy",
     )
-    return canary if read.flag("canary") else None
+    return canary if reader.flag("canary") else None
 
 
 def split(rule: Rule, canary: Canary, other: Route) -> Iterator[Rule]:
-    """The rules that replace the main Ingress' rule. `other` is the canary's route."""
+    """Return the rules that replace the main Ingress' rule. `other` is the canary's route."""
     route = rule.route
     if not route.backends or not other.backends:
         yield rule
         return
     main = route.backends[0]
     alternative = replace(main, service=other.backends[0].service, port=other.backends[0].port)
-    taken = replace(route, name=other.name, backends=(alternative,))
+    canary_route = replace(route, name=other.name, backends=(alternative,))
     if canary.header:
-        yield from _by_header(rule, canary, taken)
+        yield from _by_header(rule, canary, canary_route)
     if canary.cookie:
-        yield from _by_cookie(rule, canary.cookie, taken, BY_COOKIE)
+        yield from _by_cookie(rule, canary.cookie, canary_route, BY_COOKIE)
     session = next((key for key in route.hash_by if key.ttl is not None), None) if canary.sticky else None
     weight = min(canary.weight, canary.total)
     if not weight:
@@ -75,30 +75,33 @@ def split(rule: Rule, canary: Canary, other: Route) -> Iterator[Rule]:
         return
     if session is not None:
         name = f"{session.name}-canary"
-        yield from _by_cookie(rule, name, taken, BY_SESSION)
-        main, alternative = _setting(main, f"{name}=never", session), _setting(alternative, f"{name}=always", session)
+        yield from _by_cookie(rule, name, canary_route, BY_SESSION)
+        main, alternative = (
+            _with_cookie(main, f"{name}=never", session),
+            _with_cookie(alternative, f"{name}=always", session),
+        )
     shares = (replace(main, weight=canary.total - weight), replace(alternative, weight=weight))
     yield dataclasses.replace(rule, route=replace(route, backends=shares))
 
 
-def _by_header(rule: Rule, canary: Canary, taken: Route) -> Iterator[Rule]:
+def _by_header(rule: Rule, canary: Canary, canary_route: Route) -> Iterator[Rule]:
     if canary.pattern and not canary.value:
         match = TextMatch(name=canary.header, value=f".*(?:{canary.pattern}).*", kind="regex")
     else:
         match = TextMatch(name=canary.header, value=canary.value or "always")
-    yield with_header(rule, taken, match, BY_HEADER)
+    yield with_header(rule, canary_route, match, BY_HEADER)
     if not canary.value and not canary.pattern:
         yield with_header(rule, rule.route, TextMatch(name=canary.header, value="never"), BY_HEADER)
 
 
-def _by_cookie(rule: Rule, name: str, taken: Route, urgency: int) -> Iterator[Rule]:
-    for value, target in (("always", taken), ("never", rule.route)):
+def _by_cookie(rule: Rule, name: str, canary_route: Route, urgency: int) -> Iterator[Rule]:
+    for value, target in (("always", canary_route), ("never", rule.route)):
         pattern = rf"(.*;\s*)?{re.escape(name)}={value}(;.*)?"
         yield with_header(rule, target, TextMatch(name="cookie", value=pattern, kind="regex"), urgency)
 
 
-def _setting(backend: Backend, cookie: str, session: HashBy) -> Backend:
-    """A backend whose responses set a cookie that lasts as long as the session's."""
+def _with_cookie(backend: Backend, cookie: str, session: HashBy) -> Backend:
+    """Return a backend whose responses set a cookie with the same lifetime as the session cookie."""
     lifetime = [("Max-Age", str(int(session.ttl)))] if session.ttl else []
     attributes = [("Path", session.path), *lifetime, *session.attributes, ("HttpOnly", "")]
     header = "; ".join([cookie, *(f"{name}={value}" if value else name for name, value in attributes)])

@@ -1,4 +1,4 @@
-"""The settings for all Ingresses: a ConfigMap with the keys of ingress-nginx's own, so that one can be copied."""
+"""The settings for all Ingresses. Their ConfigMap uses ingress-nginx's keys, so an existing one can be copied."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from control.ingress.nginx.values import CONTROL_CHARACTER, MAX_LENGTH, SETTINGS
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import ClientSettings, HeaderChanges
 
-CHALLENGES: Final = "/.well-known/acme-challenge"  # a certificate's issuer asks here, before there is one
+CHALLENGES: Final = "/.well-known/acme-challenge"  # an ACME CA requests this path before the certificate exists
 HSTS_MAX_AGE_S: Final = 31_536_000
 ANYWHERE: Final = ("0.0.0.0/0", "::/0")
 LIMIT_STATUSES: Final = (403, 429, 503)
@@ -40,10 +40,10 @@ ConfigMapData = Callable[[str], Mapping[str, str] | None]  # by "namespace/name"
 
 @dataclass(frozen=True, slots=True)
 class GlobalSettings:
-    """What the ConfigMap says.
+    """The parsed ConfigMap.
 
     Attributes:
-        defaults: of annotations, as they were written.
+        defaults: the unparsed default values for annotations.
         hsts: whether to send Strict-Transport-Security. None: for Ingresses of the class nginx.
         blocked: CIDRs that are denied on every route.
         refused: whether a setting that restricts access is invalid, so that requests must be rejected.
@@ -65,7 +65,9 @@ class GlobalSettings:
     problems: tuple[str, ...] = ()
 
     def hsts_for(self, ingress: Ingress) -> str:
-        """Browsers remember the header for a year, so only Ingresses written for ingress-nginx get it unasked."""
+        """Return the HSTS header's value, or "". Browsers cache it for a year, so by default only the class nginx gets
+        it.
+        """
         written_for = ingress.spec.ingress_class_name or ingress.metadata.annotations.get(CLASS_ANNOTATION)
         return self.hsts_value if (written_for == "nginx" if self.hsts is None else self.hsts) else ""
 
@@ -74,7 +76,7 @@ DEFAULT_SETTINGS: Final = GlobalSettings()
 
 
 class _Keys(Annotations):
-    """Reads the ConfigMap's values as those of annotations are read."""
+    """Reads the ConfigMap's values with the parsers for annotations."""
 
     def __init__(self, data: Mapping[str, str]) -> None:
         super().__init__({})
@@ -90,7 +92,7 @@ class _Keys(Annotations):
         return number if number in choices else default
 
     def headers(self, name: str, config_maps: ConfigMapData) -> Headers:
-        """The headers in the ConfigMap that a key names."""
+        """Return the headers in the ConfigMap that a key names."""
         key = self.text(name, syntax=OBJECT_KEY)
         data = config_maps(key) if key else {}
         if data is None:
@@ -109,51 +111,51 @@ class _Keys(Annotations):
 
 
 def parse(data: Mapping[str, str], config_maps: ConfigMapData) -> GlobalSettings:
-    """The settings in a ConfigMap's data. What is invalid or unsupported is reported as a problem."""
+    """Parse a ConfigMap's data. Invalid and unsupported keys are reported in `problems`."""
     if not data:
         return DEFAULT_SETTINGS
-    read = _Keys(data)
-    defaults = {name: read.raw(name) for name in data.keys() & ANNOTATION_DEFAULTS}
-    added, hidden = read.headers("add-headers", config_maps), read.words("hide-headers", TOKEN)
+    reader = _Keys(data)
+    defaults = {name: reader.raw(name) for name in data.keys() & ANNOTATION_DEFAULTS}
+    added, hidden = reader.headers("add-headers", config_maps), reader.words("hide-headers", TOKEN)
     hidden = tuple(name for name in hidden if name.lower() != "host")
     settings = GlobalSettings(
         defaults=defaults,
-        clients=_clients(read),
-        hsts=read.flag("hsts", default=True) if read.has("hsts") else None,
-        hsts_value=_hsts(read),
-        redirect_code=read.choice("http-redirect-code", 308, (301, 302, 307, 308)),
-        limit_status=read.choice("limit-req-status-code", 503, LIMIT_STATUSES),
-        no_auth_paths=read.words("no-auth-locations") if "no-auth-locations" in data else (CHALLENGES,),
-        no_tls_redirect_paths=read.words("no-tls-redirect-locations") or (CHALLENGES,),
-        blocked=read.cidrs("block-cidrs"),
-        request_headers=read.headers("proxy-set-headers", config_maps),
+        clients=_clients(reader),
+        hsts=reader.flag("hsts", default=True) if reader.has("hsts") else None,
+        hsts_value=_hsts(reader),
+        redirect_code=reader.choice("http-redirect-code", 308, (301, 302, 307, 308)),
+        limit_status=reader.choice("limit-req-status-code", 503, LIMIT_STATUSES),
+        no_auth_paths=reader.words("no-auth-locations") if "no-auth-locations" in data else (CHALLENGES,),
+        no_tls_redirect_paths=reader.words("no-tls-redirect-locations") or (CHALLENGES,),
+        blocked=reader.cidrs("block-cidrs"),
+        request_headers=reader.headers("proxy-set-headers", config_maps),
         response_headers=HeaderChanges(set=added, remove=hidden) if added or hidden else None,
-        default_certificate=read.text("default-ssl-certificate", syntax=OBJECT_KEY),
+        default_certificate=reader.text("default-ssl-certificate", syntax=OBJECT_KEY),
     )
     unsupported = [
-        f"{read.label(name)} is not supported" for name in sorted(read.unread()) if not NO_EFFECT.fullmatch(name)
+        f"{reader.label(name)} is not supported" for name in sorted(reader.unread()) if not NO_EFFECT.fullmatch(name)
     ]
-    return replace(settings, refused=read.refused, problems=(*read.problems, *unsupported))
+    return replace(settings, refused=reader.refused, problems=(*reader.problems, *unsupported))
 
 
-def _clients(read: _Keys) -> ClientSettings:
-    forwarded, proxy_protocol = read.flag("use-forwarded-headers"), read.flag("use-proxy-protocol")
-    real_ip, full = read.flag("enable-real-ip") and not proxy_protocol, read.flag("compute-full-forwarded-for")
-    header, trusted = read.text("forwarded-for-header", "X-Forwarded-For", TOKEN), read.cidrs("proxy-real-ip-cidr")
+def _clients(reader: _Keys) -> ClientSettings:
+    forwarded, proxy_protocol = reader.flag("use-forwarded-headers"), reader.flag("use-proxy-protocol")
+    real_ip, full = reader.flag("enable-real-ip") and not proxy_protocol, reader.flag("compute-full-forwarded-for")
+    header, trusted = reader.text("forwarded-for-header", "X-Forwarded-For", TOKEN), reader.cidrs("proxy-real-ip-cidr")
     return ClientSettings(
         proxy_protocol=proxy_protocol,
         trusted=(trusted or ANYWHERE) if forwarded or proxy_protocol or real_ip else (),
         address_header=header.lower() if forwarded or real_ip else "",
         forwarded_headers=forwarded,
         full_forwarded_for=forwarded and full,
-        drop_underscores=not read.flag("enable-underscores-in-headers", default=True),
+        drop_underscores=not reader.flag("enable-underscores-in-headers", default=True),
     )
 
 
-def _hsts(read: _Keys) -> str:
-    parts = [f"max-age={read.number('hsts-max-age', HSTS_MAX_AGE_S)}"]
-    if read.flag("hsts-include-subdomains", default=True):
+def _hsts(reader: _Keys) -> str:
+    parts = [f"max-age={reader.number('hsts-max-age', HSTS_MAX_AGE_S)}"]
+    if reader.flag("hsts-include-subdomains", default=True):
         parts.append("includeSubDomains")
-    if read.flag("hsts-preload"):
+    if reader.flag("hsts-preload"):
         parts.append("preload")
     return "; ".join(parts)

@@ -1,7 +1,7 @@
 """Translates an Ingress' paths into matches.
 
-Exact and Prefix are as Kubernetes specifies them. ImplementationSpecific is a prefix by characters, as in nginx. A regular
-expression matches from the start of the path to anywhere, in any case.
+Exact and Prefix follow Kubernetes' specification. ImplementationSpecific is a string prefix, as in nginx. A regular
+expression is case-insensitive, and is anchored only at the start of the path.
 
 Envoy's RE2 has no lookahead. But `A(?!B)C` is the same as "AC and not AB" if A can match only one length of text, and the
 second part becomes a condition on the header :path.
@@ -33,7 +33,7 @@ class UnusablePathError(Exception):
 
 
 def literal(path: str, path_type: str) -> RequestMatch:
-    """The match for a path that is not a regular expression."""
+    """Return the match for a path that is not a regular expression."""
     if path_type == "Exact":
         return RequestMatch(path=PathMatch(value=path, kind="exact"))
     if path_type == "ImplementationSpecific":
@@ -44,7 +44,7 @@ def literal(path: str, path_type: str) -> RequestMatch:
 
 
 def regex(path: str, expressions: Expressions) -> RequestMatch:
-    """The match for a regular expression. Raises UnusablePathError."""
+    """Return the match for a regular expression. Raises UnusablePathError."""
     conditions: list[TextMatch] = []
     if len(path) <= MAX_LOOKAHEAD_PATH and any(opening in path for opening in LOOKAHEADS):
         path, conditions = _without_lookaheads(path)
@@ -64,23 +64,23 @@ def cookie_path(path: str, match: RequestMatch) -> str:
 
 def _without_lookaheads(path: str) -> tuple[str, list[TextMatch]]:
     remaining = tokens(WITHOUT.sub(r"(?!.*(?:\2))\1.)*$", path))
-    kept: list[str] = []
+    output: list[str] = []
     conditions = []
     while remaining:
         if remaining[0] not in LOOKAHEADS:
-            kept.append(remaining.pop(0))
+            output.append(remaining.pop(0))
             continue
         end = next((index for index, depth in enumerate(_depths(remaining)) if depth == 0), None)
         if end is None:
             raise UnusablePathError("missing )")
         opening, body, remaining = remaining[0], remaining[1:end], remaining[end + 1 :]
-        open_groups = [0, *_depths(kept)][-1]
-        before = [*kept, *")" * open_groups]
-        if not _is_unambiguous("".join(before)) or not _always_applies(kept, remaining, open_groups):
+        open_groups = [0, *_depths(output)][-1]
+        before = [*output, *")" * open_groups]
+        if not _is_unambiguous("".join(before)) or not _always_applies(output, remaining, open_groups):
             raise UnusablePathError(UNSUPPORTED_LOOKAHEAD)
         pattern = "".join(map(_before_query, (*before, "(?:", *body, ")")))
         conditions.append(TextMatch(name=":path", value=f"(?i){pattern}.*", kind="regex", inverted=opening == "(?!"))
-    return "".join(kept), conditions
+    return "".join(output), conditions
 
 
 def _depths(parts: list[str], depth: int = 0) -> Iterator[int]:

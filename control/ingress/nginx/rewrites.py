@@ -19,51 +19,51 @@ GROUP: Final = re.compile(r"\$\{([0-9])\}")
 OWN_QUERY: Final = re.compile(r"(\$\{is_args\}|\?)\$\{(args|query_string)\}\??$")  # it is kept anyway
 
 
-def redirect(read: Annotations, constants: Mapping[str, str]) -> Redirect | None:
-    """The temporary or else the permanent redirect. Nothing of the request is added to its URL."""
+def redirect(reader: Annotations, constants: Mapping[str, str]) -> Redirect | None:
+    """Return the temporary redirect, or else the permanent one. The request's path and query are not appended."""
     redirects = []
     for kind, default, highest in (("temporal", 302, 307), ("permanent", 301, 308)):
         name = f"{kind}-redirect"
-        url, code = variables.template(read, name, constants), read.number(f"{name}-code", default)
+        url, code = variables.template(reader, name, constants), reader.number(f"{name}-code", default)
         if not 300 <= code <= highest:
-            read.invalid(f"{name}-code", f"not between 300 and {highest}")
+            reader.invalid(f"{name}-code", f"not between 300 and {highest}")
             code = default
         if url and (parsed := _redirect_to(url, code)):
             redirects.append(parsed)
         elif url:
-            read.invalid(name, "not a valid URL")
+            reader.invalid(name, "not a valid URL")
     return next(iter(redirects), None)
 
 
-def app_root(read: Annotations) -> Redirect | None:
-    path = variables.template(read, "app-root", {})
+def app_root(reader: Annotations) -> Redirect | None:
+    path = variables.template(reader, "app-root", {})
     if path and not path.startswith("/"):
-        read.invalid("app-root", "not a path that begins with /")
+        reader.invalid("app-root", "not a path that begins with /")
         return None
     return Redirect(path=path, location=OWN_ORIGIN + path) if path else None
 
 
-def target(read: Annotations, constants: Mapping[str, str]) -> str:
-    """The `rewrite-target`. It can have groups of the path or variables of the request, but not both."""
-    text = variables.template(read, "rewrite-target", constants, groups=True)
+def target(reader: Annotations, constants: Mapping[str, str]) -> str:
+    """Return the `rewrite-target`. It can have groups of the path or variables of the request, but not both."""
+    text = variables.template(reader, "rewrite-target", constants, groups=True)
     url = URL.fullmatch(text)
     if not GROUP.search(text):
         return text
     text = OWN_QUERY.sub("", text)
     path = OWN_QUERY.sub("", url[4] or "") if url else text
     if url and "$" in url[2] and url[2] not in variables.HOSTS:
-        read.invalid("rewrite-target", "using a variable in its host, where only $host is supported")
+        reader.invalid("rewrite-target", "using a variable in its host, where only $host is supported")
     elif others := [name for name in sorted(variables.names(path)) if not name.isdigit()]:
-        read.invalid("rewrite-target", f"using ${others[0]} together with groups such as $1, which is not supported")
+        reader.invalid("rewrite-target", f"using ${others[0]} together with groups such as $1, which is not supported")
     elif "?" in path and "${9}" in path:
-        read.invalid("rewrite-target", "using $9 together with a query, which is not supported")
+        reader.invalid("rewrite-target", "using $9 together with a query, which is not supported")
     else:
         return text
     return ""
 
 
 def rewritten(route: Route, text: str) -> Route:
-    """A route whose path is a regular expression, with its `rewrite-target`. A URL makes it a redirect."""
+    """Apply a `rewrite-target` to a route whose path is a regular expression. A full URL turns it into a redirect."""
     pattern, url = f"^(?i){route.match.path.value}$", URL.fullmatch(text)
     if not GROUP.search(text):
         if url is not None:
@@ -80,7 +80,7 @@ def rewritten(route: Route, text: str) -> Route:
 
 
 def _redirect_to(url: str, code: int) -> Redirect | None:
-    """A redirect to exactly this URL. Agents of version 0.2 do not know `location`, and use the parts."""
+    """Return a redirect to exactly this URL. Agents of version 0.2 do not know `location`, and use the parts."""
     parts = split_url(url.partition("$")[0].rstrip(":"))
     if parts is None or (parts.scheme and not parts.hostname and "$" not in url):
         return None

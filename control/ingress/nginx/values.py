@@ -26,7 +26,7 @@ CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")  # a header m
 
 
 class Syntax(NamedTuple):
-    """What a value must match, and what a message calls it."""
+    """A pattern that a value must match, and its description for error messages."""
 
     pattern: re.Pattern[str]
     description: str
@@ -57,7 +57,7 @@ class Annotations:
         self.refused = False
 
     def raw(self, name: str) -> str:
-        """A value as it was written, for a caller that parses it and passes none of it on."""
+        """Return an unvalidated value. The caller must parse it, and must not pass it on to the proxy."""
         self._consulted.add(name)
         return self._values.get(name) or self._defaults.get(name, "")
 
@@ -66,11 +66,11 @@ class Annotations:
         return bool(self._values.get(name))
 
     def label(self, name: str) -> str:
-        """What a message calls a value."""
+        """Return the name of a value's annotation or ConfigMap key, for messages."""
         return f"annotation {PREFIX}{name}" if name in self._values else f"ConfigMap {SETTINGS_KEY}, key {name}"
 
     def text(self, name: str, default: str = "", syntax: Syntax | None = None, *, refuse: bool = False) -> str:
-        """A value of one line. `refuse` is as for `invalid`."""
+        """Return a validated single-line value. See `invalid` for `refuse`."""
         text = self.raw(name)
         if text and (fault := _fault(text, syntax)):
             self.invalid(name, fault, refuse=refuse)
@@ -93,7 +93,7 @@ class Annotations:
         return default
 
     def seconds(self, name: str) -> float | None:
-        """None: it is not set."""
+        """Return a duration in seconds, or None if it is unset or invalid."""
         text = self.raw(name)
         if not text:
             return None
@@ -108,7 +108,7 @@ class Annotations:
         return seconds
 
     def words(self, name: str, syntax: Syntax | None = None, *, refuse: bool = False) -> tuple[str, ...]:
-        """A comma-separated list, which may have line breaks beside its commas. An invalid list is empty."""
+        """Return a comma-separated list, which may have line breaks beside its commas. An invalid list is empty."""
         words = tuple(word.strip() for word in self.raw(name).split(",") if word.strip())
         for word in words:
             if fault := _fault(word, syntax):
@@ -117,7 +117,7 @@ class Annotations:
         return words
 
     def cidrs(self, name: str) -> tuple[str, ...]:
-        """A list of addresses and CIDRs. An invalid one rejects requests."""
+        """Return a list of addresses and CIDRs. An invalid one rejects requests."""
         blocks = self.words(name, CIDR, refuse=True)
         for block in blocks:
             try:
@@ -128,7 +128,7 @@ class Annotations:
         return blocks
 
     def secret(self, name: str, namespace: str) -> str:
-        """The "namespace/name" of a Secret. An Ingress may not use one from another namespace."""
+        """Return the "namespace/name" of a Secret. An Ingress may not use one from another namespace."""
         text = self.text(name, syntax=SECRET_NAME, refuse=True)
         owner, slash, _ = text.rpartition("/")
         if slash and owner != namespace:
@@ -136,19 +136,19 @@ class Annotations:
             return ""
         return text if slash or not text else f"{namespace}/{text}"
 
-    def invalid(self, name: str, why: str, *, refuse: bool = False) -> None:
+    def invalid(self, name: str, problem: str, *, refuse: bool = False) -> None:
         """Report an invalid value. With `refuse`, for annotations that restrict access, requests are rejected."""
-        then = "requests are rejected until it is fixed" if refuse else "the value is ignored"
-        self.problems.append(f"{self.label(name)}: {self.raw(name)[:QUOTED_LENGTH]!r} is {why}; {then}")
+        consequence = "requests are rejected until it is fixed" if refuse else "the value is ignored"
+        self.problems.append(f"{self.label(name)}: {self.raw(name)[:QUOTED_LENGTH]!r} is {problem}; {consequence}")
         self.refused = self.refused or refuse
 
     def unread(self) -> set[str]:
-        """The annotations that nothing asked for, and which are therefore not supported."""
+        """Return the annotations that were never read, and are therefore unsupported."""
         return self._values.keys() - self._consulted
 
 
 def split_url(url: str) -> SplitResult | None:
-    """The parts of a URL; None: its host or its port is malformed."""
+    """Split a URL. Return None if its host or port is malformed."""
     try:
         parts = urlsplit(url)
         _ = parts.port

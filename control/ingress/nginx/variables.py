@@ -1,7 +1,7 @@
 """nginx's variables in the values of annotations.
 
-Those that an Ingress determines, such as $namespace, are replaced here. Those of a request are written as ${name}, and
-`node/envoy/routescript.lua` replaces them.
+Variables that depend only on the Ingress, such as $namespace, are expanded here. Request variables are normalized to
+${name}, and `node/envoy/routescript.lua` expands them.
 """
 
 from __future__ import annotations
@@ -25,23 +25,25 @@ FAMILIES: Final = ("http_", "arg_", "cookie_")  # followed by the name of a head
 
 
 def names(text: str) -> set[str]:
-    """The variables in a text. A group of a regular expression has a digit as its name."""
+    """Return the variables in a text. A group of a regular expression has a digit as its name."""
     return {_name(variable) for variable in VARIABLE.finditer(text)}
 
 
 def expand(text: str, values: Mapping[str, str]) -> str:
-    """A text with the given variables replaced, and the others written as ${name}."""
+    """Expand the given variables, and normalize the others to ${name}."""
     return VARIABLE.sub(lambda variable: values.get(_name(variable), f"${{{_name(variable)}}}"), text)
 
 
 def template(
-    read: Annotations, name: str, constants: Mapping[str, str], *, groups: bool = False, refuse: bool = False
+    reader: Annotations, name: str, constants: Mapping[str, str], *, groups: bool = False, refuse: bool = False
 ) -> str:
-    """An annotation that may have a request's variables, and with `groups` also $1 to $9. "": it is invalid."""
-    text = expand(read.text(name, refuse=refuse), constants)
+    """Read an annotation that may contain request variables, and with `groups` also $1 to $9. Return "" if it is
+    invalid.
+    """
+    text = expand(reader.text(name, refuse=refuse), constants)
     for variable in sorted(names(text)):
         if variable not in OF_REQUESTS and not variable.startswith(FAMILIES) and not (groups and variable.isdigit()):
-            read.invalid(name, f"using the unsupported variable ${variable}", refuse=refuse)
+            reader.invalid(name, f"using the unsupported variable ${variable}", refuse=refuse)
             return ""
     return text
 
