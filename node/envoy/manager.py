@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -170,6 +171,8 @@ class EnvoyManager:
                     self._joined(False)
                     self._set_open_ports(frozenset())
                     self._published.set()
+                    if self._program and not os.access(self._program, os.X_OK):
+                        raise FileNotFoundError(f"{self._program} (--envoy-path) is missing or not executable")
                     self.process.start(self._program or await asyncio.to_thread(bundled_envoy))
                     if started and self._program:
                         self._report_problem(

@@ -71,11 +71,12 @@ async def test_another_envoy_is_confined_too_and_reported_if_it_exits(
 ) -> None:
     monkeypatch.setattr("node.envoy.manager.CHECK_PERIOD_S", 0.1)
     node.proxy._program = program = tmp_path / "proxy"
-    program.symlink_to("/bin/false")
     node.service("web", await node.backend(echo))
     node.serve(ingress(rule("/")))
     await until(lambda: node.events, "the failed start is reported")
-    assert f"{program} (--envoy-path) exited" in node.events[0][1]
+    assert f"{program} (--envoy-path) is missing" in node.events[0][1]
+    program.symlink_to("/bin/false")
+    await until(lambda: "(--envoy-path) exited" in node.events[-1][1], "the exit is reported")
     program.unlink()
     program.symlink_to(bundled_envoy())
     await node.until(session, lambda status, _: status == 200)
