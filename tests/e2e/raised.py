@@ -34,7 +34,7 @@ STEER = Path(sys.executable).with_name("steer")
 CONTAINERD_NAMESPACE = "steersman"
 POLL_S = 0.1
 # Commands that need a process of their own: they become another program, or start hosts that outlive them. So does
-# `package`: Helm, which is Go, sees only the environment that a process starts with.
+# `package`: Helm's library, which is Go, sees only the environment that a process starts with.
 NO_COPY = (
     *(("lab", verb) for verb in ("up", "start", "add-host", "exec")),
     *(("cluster", verb) for verb in ("create", "resize", "start")),

@@ -1,11 +1,10 @@
-"""Helm releases in a cluster: their life cycle, and their state compared with what `helm` leaves."""
+"""Helm releases in a cluster with real pods."""
 
 import json
 import signal
 import subprocess
 
 from tests.e2e.raised import STEER, Lab, eventually
-from tests.integration.packages.comparison import RECORDED, RELEASE_SAMPLE, release_arguments, release_state
 from tests.patience import PATIENCE_S
 
 CHART = "./examples/chart"
@@ -30,12 +29,6 @@ def test_a_package_is_upgraded_goes_back_and_leaves_nothing(lab: Lab) -> None:
         lab.run("package", "uninstall", "hello", "--ignore-not-found", "--wait")
         lab.run("delete", "pod", "hello-answers", "--ignore-not-found")
     assert lab.steer("get", "deployments,services,configmaps", "-l", "app=hello", "-o", "name") == ""
-
-
-def test_each_command_leaves_the_state_that_helm_left(lab: Lab, namespace: str) -> None:
-    for command, expected in zip(RELEASE_SAMPLE, json.loads(RECORDED.read_text())["releases"], strict=True):
-        done = lab.run("package", *release_arguments(command, namespace))
-        assert {"failed": done.returncode != 0, **release_state(lab.client, namespace)} == expected, done.stderr
 
 
 def test_an_interrupted_install_can_be_upgraded_even_with_the_field_manager_of_0_2(lab: Lab, namespace: str) -> None:

@@ -23,7 +23,18 @@ import pytest
 import steersman_servers
 
 ROOT = Path(__file__).resolve().parents[2]
-NOT_BUILT = (".*", "__pycache__", "ansible", "bench", "build", "dashboards", "docs", "tests", "core_v1.py", "_index.pyi")
+NOT_BUILT = (
+    ".*",
+    "__pycache__",
+    "ansible",
+    "bench",
+    "build",
+    "dashboards",
+    "docs",
+    "tests",
+    "core_v1.py",
+    "_index.pyi",
+)
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,6 @@ STEERSMAN_OFFLINE is set. Only the images that the Dockerfile names are looked a
 from __future__ import annotations
 
 import json
-import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -20,6 +19,7 @@ from steersman_cli.images.dockerfile.parser import parse as parse_dockerfile
 from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.stored import stored_manifests
+from steersman_cli.machine.offline import offline
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.hosts import user_hosts
 from steersman_common.images.manifests import Manifest
@@ -109,10 +109,6 @@ def in_cluster(registry: ClusterRegistry, names: Iterable[Reference], *, warn: b
         if not stand_in.used:
             held.remove(stand_in.name)
     return held
-
-
-def offline() -> bool:
-    return os.environ.get("STEERSMAN_OFFLINE", "").lower() not in ("", "0", "false", "no", "off")
 
 
 def stand_ins(registry: ClusterRegistry, names: Iterable[Reference]) -> list[StandIn]:

@@ -62,10 +62,10 @@ def read_values(files: Sequence[str]) -> Values:
     result: Values = {}
     for file in files:
         try:
-            found = goyaml.load(read_text(Path(file))) or {}
+            values = goyaml.load(read_text(Path(file))) or {}
         except (OSError, ValueError) as error:
             raise ChartError(f"{file}: {getattr(error, 'strerror', None) or error}") from None
-        if not isinstance(found, dict):
+        if not isinstance(values, dict):
             raise ChartError(f"{file} is not a values file: it must contain a mapping")
-        result = merged(result, found)
+        result = merged(result, values)
     return result

@@ -116,7 +116,7 @@ class Cluster:
         return result
 
     def program(self, command: str, stdin: str = "") -> str:
-        """Run kubectl or Helm. Without `helm` on the PATH, `steer package` runs Helm's library."""
+        """Run kubectl or Helm. Without `helm` on the PATH, `steer package` finds one."""
         words = command.split()
         if words[0] == "kubectl":
             words[0] = versions.chosen("")[-1].path

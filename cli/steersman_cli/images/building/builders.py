@@ -26,6 +26,7 @@ from steersman_cli.images.dockerfile.request import Request
 from steersman_cli.images.dockerfile.rewriting import GENERATED_CONTEXT, Rewriter
 from steersman_cli.images.dockerfile.variables import Evaluator
 from steersman_cli.images.ignore import Patterns
+from steersman_cli.machine.offline import offline
 from steersman_common.images import manifests
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import Reference, parse
@@ -148,7 +149,7 @@ class Builder:
         with ClusterRegistry.of(self._cluster) as registry:
             bases.check_platforms(registry, evaluator, used)
         syntax = parsed.directives.get("syntax", "") if self._tool.engine == "docker" else ""
-        if syntax and not (bases.offline() and "docker/dockerfile" in syntax):
+        if syntax and not (offline() and "docker/dockerfile" in syntax):
             lines = parsed.lines  # Docker downloads the version of the language that the file names
         else:
             warn = partial(self._warn, request.dockerfile or "Dockerfile")

@@ -2,32 +2,24 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import click
 
 from steersman_cli.commands.apps.package import charts, queries, releases, repositories
-from steersman_cli.framework.groups import LazyGroup
-from steersman_cli.packages.charts import ChartError
+from steersman_cli.commands.apps.package.passthrough import HelmGroup
 
 ALIASES = {"ls": "list", "hist": "history", "inspect": "show", **dict.fromkeys(("un", "del", "delete"), "uninstall")}
 
 
-class _Group(LazyGroup):
-    def invoke(self, ctx: click.Context) -> Any:
-        try:
-            return super().invoke(ctx)
-        except ChartError as error:
-            raise click.ClickException(str(error)) from None
-
-
 @click.group(
-    cls=_Group, aliases=ALIASES, commands=[*releases.COMMANDS, *queries.COMMANDS, *charts.COMMANDS, repositories.repo]
+    cls=HelmGroup,
+    aliases=ALIASES,
+    commands=[*releases.COMMANDS, *queries.COMMANDS, *charts.COMMANDS, repositories.repo],
 )
 def package() -> None:
     """Install and manage Helm charts.
 
-    The releases are ordinary Helm releases, so `helm` can manage them too.
+    These commands run Helm 4 with steer's cluster and namespace. Helm is downloaded if it is missing. Its other commands,
+    flags and plug-ins work too, such as `pull`, `search` and `registry login`.
 
     \b
     Examples:

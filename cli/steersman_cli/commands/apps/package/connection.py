@@ -1,27 +1,48 @@
-"""Gives Helm's library the cluster, the namespace and the user of a command."""
+"""Selects the Helm to use, and gives it the cluster, the namespace and the user of a command."""
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+import importlib.util
+from collections.abc import Sequence
 
 import yaml
 
 from steersman import config as configuration
 from steersman import kubeconfig
 from steersman_cli.framework.session import Session
-from steersman_cli.packages import _library
+from steersman_cli.packages import program
+from steersman_cli.packages.helm import Helm
+from steersman_cli.packages.library.fallback import Library
+from steersman_cli.packages.process import HelmProcess
 
-if TYPE_CHECKING:
-    import helm_python as helm
+Backend = Helm | Library
+CLUSTER_COMMANDS = ("install", "upgrade", "rollback", "uninstall", "test", "list", "history", "status", "get")
 
 
-def config_of(session: Session) -> dict[str, Any]:
-    """The arguments of the library's Config."""
-    cluster = configuration.load(session.config, session.cluster)
-    document = kubeconfig.document(cluster)
+def connect(session: Session, *, needs_cluster: bool = True) -> Backend:
+    """Return the installed Helm, or else the installed library, or else download Helm. Raises ChartError."""
+    target = _target(session, needs_cluster=needs_cluster)
+    path = program.find()
+    if path is None and importlib.util.find_spec("helm_python"):
+        return Library(*target)
+    return Helm(HelmProcess(path or program.download(), *target))
+
+
+def pass_through(session: Session, words: Sequence[str]) -> None:
+    """Run `helm` with an unchanged command line and its own output. Raises ChartError."""
+    target = _target(session, needs_cluster=words[0] in CLUSTER_COMMANDS)
+    Helm(HelmProcess(program.find() or program.download(), *target)).pass_through(words)
+
+
+def _target(session: Session, *, needs_cluster: bool) -> tuple[str, str]:
+    """Return the namespace, and the content of a kubeconfig."""
+    try:
+        cluster = configuration.load(session.config, session.cluster)
+        document = kubeconfig.document(cluster)
+    except configuration.ConfigError:
+        if needs_cluster:
+            raise
+        return session.namespace or "default", ""
     if session.acting:
         acting = dict(session.acting)
         document["users"][0]["user"] = {
@@ -30,15 +51,4 @@ def config_of(session: Session) -> dict[str, Any]:
             "as-uid": acting.get("impersonate-uid", ""),
             "as-groups": [value for key, value in session.acting if key == "impersonate-group"],
         }
-    return {
-        "kubeconfig_content": yaml.safe_dump(document),
-        "namespace": session.namespace or cluster.namespace,
-        "storage_driver": os.environ.get("HELM_DRIVER"),
-    }
-
-
-@contextmanager
-def opened_config(session: Session) -> Iterator[helm.Config]:
-    """The library's Config, for reading releases. Raises ChartError."""
-    with _library.errors() as library, library.Config(**config_of(session)) as opened:
-        yield opened
+    return session.namespace or cluster.namespace, yaml.safe_dump(document)

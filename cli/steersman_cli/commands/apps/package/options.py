@@ -1,40 +1,22 @@
 """The flags that `package` commands share with `helm`.
 
-A flag's parameter has the name of the library's option, so the commands pass most flags on without looking at them. The
-`take_` functions remove the other flags from a command's parameters.
+They are declared because they are released, and need no additions: `passthrough.py` hands any other flag to Helm.
 """
 
 from __future__ import annotations
 
 import math
-import os
-import re
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import fields
+from collections.abc import Callable
 from functools import reduce
-from pathlib import Path
 from typing import Any, TypeVar
 
 import click
 
 from steersman_cli.framework.durations import seconds_of
 from steersman_cli.framework.options import list_option, parse_pairs
-from steersman_cli.framework.output import print_warnings
-from steersman_cli.packages import _sources
-from steersman_cli.packages._values import ValueFlags, requested_values
-from steersman_cli.packages.charts import Values
+from steersman_cli.packages.helm import Flags
 
 F = TypeVar("F", bound=Callable[..., Any])
-Flags = dict[str, Any]
-
-
-class HelmCommand(click.Command):
-    """A command whose `--wait`, `--dry-run` and `--server-side` take a value only after `=`, as Helm's do."""
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        words = [re.sub(r"^--(wait|dry-run)=", r"--\1-strategy=", word) for word in args]
-        return super().parse_args(ctx, ["--server-side=true" if word == "--server-side" else word for word in words])
 
 
 def _options(*options: Callable[[F], F]) -> Callable[[F], F]:
@@ -57,7 +39,7 @@ def _file_option(name: str, text: str) -> Callable[[F], F]:
 access_options = _options(
     click.option("--username", help="Username for the chart repository."),
     click.option("--password", help="Password for the chart repository."),
-    flag("--pass-credentials", "pass_credentials_all", text="Send the credentials to all domains."),
+    flag("--pass-credentials", text="Send the credentials to all domains."),
     _file_option("--ca-file", "CA bundle that verifies the repository's certificate."),
     _file_option("--cert-file", "Client certificate for the repository."),
     _file_option("--key-file", "Key of the client certificate."),
@@ -97,7 +79,7 @@ reuse_options = _options(
     flag("--reset-values", text="Start from the chart's default values, even if no values are given."),
     flag("--reset-then-reuse-values", text="Start from the new chart's defaults and the previously supplied values."),
 )
-hooks_option = flag("--no-hooks", "disable_hooks", text="Skip the chart's hooks.")
+hooks_option = flag("--no-hooks", text="Skip the chart's hooks.")
 timeout_option = click.option(
     "--timeout", default="5m", show_default=True, help="How long to wait for resources and hooks."
 )
@@ -116,7 +98,6 @@ applying_options = _options(
     flag("--force-conflicts", text="Overwrite fields that other field managers own."),
     click.option(
         "--server-side",
-        "server_side_apply",
         type=click.Choice(["true", "false", "auto"]),
         default="auto",
         help="Whether to use server-side apply.  [default: yes for a new release, otherwise as before]",
@@ -129,7 +110,6 @@ applying_options = _options(
 revision_options = _options(
     click.option(
         "--history-max",
-        "max_history",
         type=click.IntRange(0),
         default=10,
         envvar="HELM_MAX_HISTORY",
@@ -151,7 +131,7 @@ installing_options = _options(
     flag("--take-ownership", text="Adopt existing resources, even those of another release."),
     flag("--skip-crds", text="Do not install the chart's crds/ directory."),
     flag("--disable-openapi-validation", text="Do not validate the manifests against the OpenAPI schema."),
-    flag("--render-subchart-notes", "sub_notes", text="Include the notes of subcharts."),
+    flag("--render-subchart-notes", text="Include the notes of subcharts."),
     flag("--hide-notes", text="Do not print the chart's notes."),
     flag("--hide-secret", text="With --dry-run, do not print Secrets."),
     click.option("--description", help="Description of the revision."),
@@ -161,41 +141,15 @@ installing_options = _options(
 )
 
 
-def take_source(chart: str, flags: Flags) -> _sources.Source:
-    access = {name: flags.pop(name) for name in (*_sources.REPOSITORY_KEYS.values(), "plain_http")}
-    version, devel = flags.pop("version"), flags.pop("devel")
-    keyring = flags.pop("keyring") or str(Path(os.environ.get("GNUPGHOME") or Path.home() / ".gnupg", "pubring.gpg"))
-    return _sources.Source(
-        chart,
-        flags.pop("repo"),
-        version or (">0.0.0-0" if devel else ""),
-        access,
-        keyring if flags.pop("verify") else None,
-    )
-
-
-def take_values(flags: Flags) -> Values:
-    return requested_values(ValueFlags(**{field.name: flags.pop(field.name) for field in fields(ValueFlags)}))
-
-
-@contextmanager
-def take_chart(chart: str, flags: Flags, *, without_schemas: bool = False) -> Iterator[tuple[Path, Values]]:
-    """The chart and the values that `chart_options` select, ready for the library. Raises ChartError."""
-    values = take_values(flags)
-    with _sources.fetched(take_source(chart, flags)) as path:
-        print_warnings(_sources.check_installable(path, update_dependencies=flags.pop("dependency_update")))
-        with _sources.staged(path, values, without_schemas=without_schemas) as staged:
-            yield staged, values
-
-
-def action_options(flags: Flags) -> Flags:
-    """The library's options for the flags that remain."""
-    options = dict(flags)
-    options["timeout_seconds"] = math.ceil(seconds_of(options.pop("timeout")))
-    if "wait" in options:
-        options["wait"] = options.pop("wait_strategy") or ("watcher" if options["wait"] else "hookOnly")
-    if "dry_run_strategy" in options:
-        options["dry_run"] = options.pop("dry_run_strategy") or ("server" if options["dry_run"] else "none")
-    if "labels" in options:
-        options["labels"] = parse_pairs(",".join(options["labels"])) or None
-    return options
+def helm_flags(parameters: Flags) -> Flags:
+    """Convert the parameters of a command that changes a release to the values that Helm takes."""
+    flags = dict(parameters)
+    flags["timeout"] = f"{math.ceil(seconds_of(flags['timeout']))}s"
+    if "wait" in flags:
+        flags["wait"] = flags.pop("wait_strategy") or ("watcher" if flags["wait"] else "hookOnly")
+    if "dry_run_strategy" in flags:
+        flags["dry_run"] = flags.pop("dry_run_strategy") or ("server" if flags["dry_run"] else "none")
+    if flags.get("server_side") == "auto":  # the default, which `helm install` does not accept by name
+        flags["server_side"] = None
+    parse_pairs(",".join(flags.get("labels", ())))  # refuses a label without a value
+    return flags

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import click
 
-from steersman_cli.commands.apps.package.connection import opened_config
+from steersman_cli.commands.apps.package.connection import connect
+from steersman_cli.commands.apps.package.passthrough import HelmCommand
 from steersman_cli.commands.apps.package.releases import print_release
 from steersman_cli.formats.documents import yaml_text
 from steersman_cli.framework.output import format_option, print_json, print_rows
 from steersman_cli.framework.session import Session
-from steersman_cli.packages._manifests import Manifest
+from steersman_cli.packages.helm import Release
 
 
-@click.command("list")
+@click.command("list", cls=HelmCommand)
 @click.option("-A", "--all-namespaces", is_flag=True, help="List releases in all namespaces.")
 @click.option("-f", "--filter", "pattern", metavar="REGEX", help="List only the releases whose names match.")
 @click.option("-q", "--short", is_flag=True, help="Print only the names.")
@@ -27,8 +29,9 @@ def list_packages(session: Session, all_namespaces: bool, pattern: str | None, s
     Examples:
       steer package list --all-namespaces
     """
-    with opened_config(session) as opened:
-        releases = opened.list(all_states=True, all_namespaces=all_namespaces, name_filter=pattern)
+    releases = connect(session).releases(
+        {"all_namespaces": all_namespaces, "filter": pattern}, detailed=output == "json"
+    )
     if output == "json":
         print_json({"packages": releases})
     elif short:
@@ -37,7 +40,7 @@ def list_packages(session: Session, all_namespaces: bool, pattern: str | None, s
         _print_releases(releases, "name", "namespace")
 
 
-@click.command()
+@click.command(cls=HelmCommand)
 @click.argument("name")
 @format_option
 @click.pass_obj
@@ -48,21 +51,25 @@ def history(session: Session, name: str, output: str) -> None:
     Examples:
       steer package history hello
     """
-    with opened_config(session) as opened:
-        releases = opened.history(name)
+    releases = connect(session).history(name, detailed=output == "json")
+    if not releases:
+        raise click.ClickException("release: not found")
     if output == "json":
         print_json({"revisions": releases})
         return
     _print_releases(releases)
 
 
-def _print_releases(releases: list[dict[str, Any]], *first: str) -> None:
-    columns = (*first, "revision", "status", "chart_name", "chart_version", "app_version", "deployed_at")
-    heads = [column.replace("chart_name", "chart").replace("_", " ").upper() for column in columns]
-    print_rows([heads, *([str(release.get(column) or "-") for column in columns] for release in releases)])
+def _print_releases(releases: list[Release], *first: str) -> None:
+    columns = (*first, "revision", "status", "chart", "app_version", "updated")
+    rows = [[column.replace("_", " ").upper() for column in columns]]
+    for release in releases:
+        release["updated"] = re.sub(r"\.\d+", "", release["updated"])  # whole seconds
+        rows.append([str(release.get(column) or "-") for column in columns])
+    print_rows(rows)
 
 
-@click.command()
+@click.command(cls=HelmCommand)
 @click.argument("name")
 @click.option("--revision", type=int, help="Revision to show.  [default: the latest]")
 @format_option
@@ -74,12 +81,11 @@ def status(session: Session, name: str, revision: int | None, output: str) -> No
     Examples:
       steer package status hello
     """
-    with opened_config(session) as opened:
-        release = opened.status(name, revision=revision)
+    release = connect(session).status(name, revision)
     print_release(release, release["status"], output)
 
 
-@click.command("get")
+@click.command("get", cls=HelmCommand)
 @click.argument("what", type=click.Choice(["values", "manifest", "notes", "hooks", "metadata", "all"]))
 @click.argument("name")
 @click.option("--revision", type=int, help="Revision to read.  [default: the latest]")
@@ -94,20 +100,16 @@ def get_(session: Session, what: str, name: str, revision: int | None, computed:
       steer package get values hello --all
       steer package get manifest hello --revision 2
     """
-    with opened_config(session) as opened:
-        part: Any
-        if what == "values":
-            part = opened.get_values(name, all_values=computed, revision=revision)
-        elif what == "metadata":
-            part = opened.get_metadata(name, revision=revision)
-        elif what == "hooks":
-            hooks = opened.get_all(name, revision=revision).get("hooks") or []
-            part = (
-                hooks if output == "json" else "".join(str(Manifest(hook["path"], hook["manifest"])) for hook in hooks)
-            )
-        else:
-            release = opened.get_all(name, revision=revision)
-            part = release if what == "all" else release["summary"].get(what) or ""
+    helm = connect(session)
+    part: Any
+    if what in ("manifest", "notes"):
+        part = helm.status(name, revision).get(what, "")
+    elif what == "hooks":
+        part = helm.get("all", name, revision).get("hooks") or []
+        if output == "text":
+            part = "".join(f"---\n# Source: {hook['path']}\n{hook['manifest']}\n" for hook in part)
+    else:
+        part = helm.get(what, name, revision, computed=computed)
     if output == "json":
         print_json(part)
     else:

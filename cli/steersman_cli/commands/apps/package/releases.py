@@ -10,16 +10,15 @@ import click
 
 from steersman import goyaml
 from steersman_cli.commands.apps.package import options
-from steersman_cli.commands.apps.package.connection import config_of, opened_config
-from steersman_cli.commands.apps.package.options import Flags, HelmCommand, action_options, flag, take_chart
+from steersman_cli.commands.apps.package.connection import Backend, connect
+from steersman_cli.commands.apps.package.options import flag, helm_flags
+from steersman_cli.commands.apps.package.passthrough import HelmCommand
 from steersman_cli.commands.insight.diff import Pair, differ, identity, unified
 from steersman_cli.framework.options import list_option
 from steersman_cli.framework.output import format_option, print_json, print_line
 from steersman_cli.framework.session import Session
-from steersman_cli.packages import _actions, _library
-
-Release = dict[str, Any]
-UPGRADE_ONLY = ("reuse_values", "reset_values", "reset_then_reuse_values", "max_history", "cleanup_on_fail")
+from steersman_cli.packages.fieldmanager import rename_earlier_manager
+from steersman_cli.packages.helm import Flags, Release
 
 
 def print_release(release: Mapping[str, Any], what: str, output: str, *, hide_notes: bool = False) -> None:
@@ -34,35 +33,26 @@ def print_release(release: Mapping[str, Any], what: str, output: str, *, hide_no
 
 def _deploy(session: Session, action: str, name: str, chart: str, flags: Flags, output: str) -> None:
     """Install or upgrade a release, and print the result."""
-    if action == "install":
-        flags["server_side_apply"] = flags["server_side_apply"] != "false"
-    with take_chart(chart, flags) as (path, values):
-        settings = action_options(flags)
-        if action == "upgrade" and settings["dry_run"] == "none":
-            _rename_earlier_manager(session, name)
-        release = _actions.run(action, config_of(session), name, settings, path, values)
-    if settings["dry_run"] != "none" and output == "text":
+    helm, flags = connect(session), helm_flags(flags)
+    simulated = flags["dry_run"] != "none"
+    revisions = helm.history(name) if action == "upgrade" else []
+    exists = bool(revisions) and revisions[-1]["status"] != "uninstalled"
+    if exists and not simulated:
+        _rename_earlier_manager(session, helm, name, revisions)
+    release = helm.deploy(action, name, chart, flags)
+    if simulated and output == "text":
         click.echo(release.get("manifest", ""))
         return
-    print_release(release, "installed" if action == "install" else "upgraded", output, hide_notes=flags["hide_notes"])
+    print_release(release, "upgraded" if exists else "installed", output, hide_notes=flags["hide_notes"])
 
 
-def _history(session: Session, name: str) -> list[Release]:
-    """The revisions of a release, oldest first. There are none if the release does not exist."""
-    with opened_config(session) as opened, suppress(_library.load().HelmNotFoundError):
-        return opened.history(name)
-    return []
-
-
-def _rename_earlier_manager(session: Session, name: str) -> None:
-    revisions = _history(session, name)
+def _rename_earlier_manager(session: Session, helm: Backend, name: str, revisions: list[Release]) -> None:
     objects: dict[Any, Any] = {}
-    with opened_config(session) as opened:
-        for revision in revisions:
-            if revision["status"] == "deployed" or revision is revisions[-1]:
-                with suppress(ValueError, KeyError):  # Helm accepts some YAML that Kubernetes' tools refuse
-                    objects |= _objects(opened.status(name, revision=revision["revision"]))
-    session.run(lambda client: _actions.rename_earlier_manager(client, objects.values()))
+    for revision in revisions:
+        if revision["status"] == "deployed" or revision is revisions[-1]:
+            with suppress(ValueError, KeyError):  # Helm accepts some YAML that Kubernetes' tools refuse
+                objects |= _objects(helm.status(name, revision["revision"]))
+    session.run(lambda client: rename_earlier_manager(client, objects.values()))
 
 
 def _objects(release: Release) -> dict[Any, Any]:
@@ -100,26 +90,19 @@ def install(session: Session, /, name: str, chart: str, output: str, **flags: An
 @click.command(cls=HelmCommand)
 @click.argument("name")
 @click.argument("chart")
-@flag("-i", "--install", "or_install", text="Install the release if it does not exist.")
+@flag("-i", "--install", text="Install the release if it does not exist.")
 @options.installing_options
 @options.reuse_options
 @options.revision_options
 @format_option
 @click.pass_obj
-def upgrade(session: Session, /, name: str, chart: str, or_install: bool, output: str, **flags: Any) -> None:
+def upgrade(session: Session, /, name: str, chart: str, output: str, **flags: Any) -> None:
     """Upgrade a release to a new chart version or new values.
 
     \b
     Examples:
       steer package upgrade hello ./chart --set greeting=Hi --atomic
     """
-    if or_install:
-        revisions = _history(session, name)
-        if not revisions or revisions[-1]["status"] == "uninstalled":
-            shared = {key: value for key, value in flags.items() if key not in UPGRADE_ONLY}
-            _deploy(session, "install", name, chart, {**shared, "replace": bool(revisions)}, output)
-            return
-    del flags["create_namespace"]
     _deploy(session, "upgrade", name, chart, flags, output)
 
 
@@ -139,11 +122,9 @@ def diff(session: Session, /, name: str, chart: str, **flags: Any) -> int:
     Examples:
       steer package diff hello ./chart --set greeting=Hi
     """
-    with opened_config(session) as opened:
-        before = _objects(opened.status(name))
-    with take_chart(chart, flags) as (path, values):
-        planned = _actions.run("upgrade", config_of(session), name, {**flags, "dry_run": "server"}, path, values)
-    after = _objects(planned)
+    helm = connect(session)
+    before = _objects(helm.status(name))
+    after = _objects(helm.deploy("upgrade", name, chart, flags | {"dry_run": "server"}))
     pairs: list[Pair] = [(before.get(key), after.get(key)) for key in sorted(before.keys() | after.keys())]
     changed = [pair for pair in pairs if differ(*pair)]
     for pair in changed:
@@ -167,14 +148,12 @@ def rollback(session: Session, /, name: str, revision: int | None, output: str, 
       steer package rollback hello
       steer package rollback hello 2 --wait
     """
-    settings = action_options({**flags, "version": revision})
-    simulated = settings["dry_run"] != "none"
+    helm, flags = connect(session), helm_flags(flags)
+    simulated = flags["dry_run"] != "none"
     if not simulated:
-        _rename_earlier_manager(session, name)
-    _actions.run("rollback", config_of(session), name, settings)
-    with opened_config(session) as opened:
-        release = opened.status(name)
-    print_release(release, "unchanged (dry run)" if simulated else "rolled back", output)
+        _rename_earlier_manager(session, helm, name, helm.history(name))
+    helm.rollback(name, revision, flags)
+    print_release(helm.status(name), "unchanged (dry run)" if simulated else "rolled back", output)
 
 
 @click.command(cls=HelmCommand)
@@ -184,7 +163,6 @@ def rollback(session: Session, /, name: str, revision: int | None, output: str, 
 @options.waiting_options
 @click.option(
     "--cascade",
-    "deletion_propagation",
     type=click.Choice(["background", "foreground", "orphan"]),
     default="background",
     show_default=True,
@@ -201,36 +179,34 @@ def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags:
     Examples:
       steer package uninstall hello
     """
+    helm = connect(session)
     for name in names:
-        result = _actions.run("uninstall", config_of(session), name, action_options(flags))
-        if result["info"]:  # the resources that were kept
-            print_line(result["info"].strip(), err=output == "json")
+        if kept_resources := helm.uninstall(name, helm_flags(flags)):
+            print_line(kept_resources.strip(), err=output == "json")
         if output == "text":
             print_line(f"package/{name} uninstalled{' (dry run)' if flags['dry_run'] else ''}")
     if output == "json":
         print_json({"packages": names})
 
 
-@click.command()
+@click.command(cls=HelmCommand)
 @click.argument("name")
 @flag("--logs", text="Print the logs of the test pods.")
-@list_option("--filter", "filters", metavar="name=TEST", text="Run only this test, or skip it with !name=TEST.")
+@list_option("--filter", metavar="name=TEST", text="Run only this test, or skip it with !name=TEST.")
 @options.timeout_option
 @format_option
 @click.pass_obj
-def test(session: Session, /, name: str, filters: tuple[str, ...], output: str, **flags: Any) -> None:
+def test(session: Session, /, name: str, output: str, **flags: Any) -> None:
     """Run the tests of a release.
 
     \b
     Examples:
       steer package test hello --logs
     """
-    for text in filters:
-        attribute, _, test_name = text.partition("=")
-        if attribute not in ("name", "!name"):
+    for text in flags["filter"]:  # Helm would silently run all tests
+        if not text.startswith(("name=", "!name=")):
             raise click.BadParameter(f"{text}: write name=TEST or !name=TEST", param_hint="--filter")
-        flags.setdefault("include_names" if attribute == "name" else "exclude_names", []).append(test_name)
-    result = _actions.run("test_run", config_of(session), name, action_options(flags))
+    result = connect(session).test(name, helm_flags(flags))
     if output == "json":
         print_json(result)
         return

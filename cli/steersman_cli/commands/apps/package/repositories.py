@@ -8,13 +8,13 @@ from typing import Any
 import click
 
 from steersman_cli.commands.apps.package.options import access_options
-from steersman_cli.framework.groups import LazyGroup
+from steersman_cli.commands.apps.package.passthrough import HelmGroup
 from steersman_cli.framework.output import format_option, print_json, print_line, print_rows
 from steersman_cli.packages import repositories
-from steersman_cli.packages._sources import REPOSITORY_KEYS
+from steersman_cli.packages.helm import ACCESS_FLAGS
 
 
-@click.group(cls=LazyGroup, aliases={"ls": "list", "rm": "remove"})
+@click.group(cls=HelmGroup, aliases={"ls": "list", "rm": "remove"})
 def repo() -> None:
     """Manage chart repositories.
 
@@ -39,18 +39,18 @@ def add_repository(name: str, url: str, password_stdin: bool, **access: Any) -> 
     Examples:
       steer package repo add acme https://charts.example.com
     """
-    if not url.startswith(("http://", "https://")):
+    if "://" not in url or url.startswith("oci://"):  # plug-ins add schemes such as s3://
         raise click.ClickException(
             f"{url} is not a repository URL: it must start with https:// or http://. Charts at oci:// URLs can "
             "be installed without adding a repository"
         )
-    kept = [entry for entry in repositories.repositories() if entry["name"] != name]
+    others = [entry for entry in repositories.repositories() if entry["name"] != name]
     if password_stdin:
         access["password"] = sys.stdin.read().rstrip("\r\n")
     elif access["username"] and not access["password"]:
         access["password"] = click.prompt("Password", hide_input=True, err=True)
-    settings = {key: access[option] for key, option in REPOSITORY_KEYS.items() if access[option]}
-    repositories.save([*kept, {"name": name, "url": url, **settings}])
+    settings = {key: access[option] for key, option in ACCESS_FLAGS.items() if access[option]}
+    repositories.save([*others, {"name": name, "url": url, **settings}])
     print_line(f"repository/{name} added")
 
 
@@ -63,11 +63,11 @@ def list_repositories(output: str) -> None:
     Examples:
       steer package repo list
     """
-    found = [{"name": entry["name"], "url": entry["url"]} for entry in repositories.repositories()]
+    entries = [{"name": entry["name"], "url": entry["url"]} for entry in repositories.repositories()]
     if output == "json":
-        print_json({"repositories": found})
+        print_json({"repositories": entries})
         return
-    print_rows([["NAME", "URL"], *([entry["name"], entry["url"]] for entry in found)])
+    print_rows([["NAME", "URL"], *([entry["name"], entry["url"]] for entry in entries)])
 
 
 @repo.command("remove")
@@ -82,8 +82,8 @@ def remove_repository(name: str) -> None:
       steer package repo remove acme
     """
     known = repositories.repositories()
-    kept = [entry for entry in known if entry["name"] != name]
-    if len(kept) == len(known):
+    others = [entry for entry in known if entry["name"] != name]
+    if len(others) == len(known):
         raise click.ClickException(f"repository {name} not found")
-    repositories.save(kept)
+    repositories.save(others)
     print_line(f"repository/{name} removed")

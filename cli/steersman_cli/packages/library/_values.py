@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 from steersman.texts import decoded
-from steersman_cli.packages import _library
-from steersman_cli.packages._integers import Integer, ValuePath
 from steersman_cli.packages.charts import ChartError, Values, merged
+from steersman_cli.packages.library import _library
+from steersman_cli.packages.library._integers import Integer, ValuePath
 
 DOWNLOAD_TIMEOUT_S = 120  # as in Helm
 _DOCUMENT_SEPARATOR = re.compile(r"^---[ \t\r]*(?:#.*)?$", re.MULTILINE)

@@ -15,8 +15,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 
-from steersman_cli.packages import _library
 from steersman_cli.packages.charts import ChartError, Values
+from steersman_cli.packages.library import _library
 
 # Helm installs kinds in this order, and then all other kinds alphabetically.
 INSTALL_ORDER = """

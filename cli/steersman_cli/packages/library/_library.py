@@ -15,11 +15,11 @@ from steersman_cli.packages.charts import ChartError
 
 
 def load() -> Any:
-    """Import Helm's library, which is an optional dependency because of its size. Raises ChartError."""
+    """Import Helm's library. Raises ChartError."""
     try:
         import helm_python  # noqa: PLC0415
-    except ImportError:
-        raise ChartError("`steer package` needs Helm's library (75 MB): pip install helm-python-sdk") from None
+    except ImportError as error:
+        raise ChartError(f"cannot load helm-python-sdk ({error}): uninstall it, or install Helm 4") from None
     return helm_python
 
 

@@ -10,20 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from steersman_cli.packages import _integers, _library
 from steersman_cli.packages.charts import ChartError, Values, chart_name
+from steersman_cli.packages.helm import ACCESS_FLAGS
+from steersman_cli.packages.library import _integers, _library
 from steersman_cli.packages.repositories import repositories
 
 # The keys of an entry in repositories.yaml, and the library's names for them.
-REPOSITORY_KEYS = {
-    "username": "username",
-    "password": "password",
-    "caFile": "ca_file",
-    "certFile": "cert_file",
-    "keyFile": "key_file",
-    "insecure_skip_tls_verify": "insecure_skip_tls_verify",
-    "pass_credentials_all": "pass_credentials_all",
-}
+REPOSITORY_KEYS = ACCESS_FLAGS | {"pass_credentials_all": "pass_credentials_all"}
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,138 @@
+"""Runs `helm` with steer's cluster, user and namespace.
+
+Helm inherits standard input and all other open files, so `-f -` and `-f <(command)` work. Credentials never appear on its
+command line unless the user typed them there.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from steersman_cli.packages.charts import ChartError
+
+STOP_SIGNALS: Final = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
+
+
+class HelmExitError(ChartError):
+    """Helm has failed, and has already printed why."""
+
+    def __init__(self, code: int) -> None:
+        super().__init__(f"helm exited with code {code}")
+        self.code = code if code > 0 else 128 - code  # a signal, as shells report it
+
+
+@dataclass(frozen=True, slots=True)
+class HelmProcess:
+    """The program and its configuration.
+
+    Attributes:
+        kubeconfig: the file's content. It is empty for commands that need no cluster.
+        repositories: the content of a repositories.yaml that replaces the user's.
+        indexes: the contents of index files that replace Helm's cache, by repository.
+    """
+
+    program: Path
+    namespace: str
+    kubeconfig: str = field(default="", repr=False)
+    repositories: str | None = field(default=None, repr=False)
+    indexes: dict[str, str] = field(default_factory=dict)
+
+    def run(self, *words: str, capture: bool = False, check: bool = True) -> subprocess.CompletedProcess[bytes]:
+        """Run a command that prints its own errors. Raises HelmExitError."""
+        with (
+            self._started(words, stdout=subprocess.PIPE if capture else None) as helm,
+            forward_signals(helm) as received,
+        ):
+            output, _ = helm.communicate()
+        if helm.returncode < 0 and -helm.returncode != getattr(signal, "SIGPIPE", None):
+            print(f"error: helm {words[0]} was stopped by signal {-helm.returncode}", file=sys.stderr)
+        if received or helm.returncode < 0 or (check and helm.returncode):
+            sys.stderr.write((output or b"").decode(errors="replace"))  # such as the logs of a failed test
+            raise HelmExitError(helm.returncode or -received[0])
+        return subprocess.CompletedProcess(words, helm.returncode, output)
+
+    def query(self, *words: str) -> str:
+        """Return the output of a command that changes no release. Works in any thread. Raises ChartError."""
+        with self._started(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as helm:
+            output, errors = (stream.decode(errors="replace") for stream in helm.communicate())
+        if helm.returncode:
+            message = (output + errors).strip().removeprefix("Error: ")
+            raise ChartError(message or f"helm {words[0]} exited with code {helm.returncode}")
+        sys.stderr.write(errors)
+        return output
+
+    @contextmanager
+    def _started(
+        self, words: Sequence[str], stdin: int | None = None, stdout: int | None = None, stderr: int | None = None
+    ) -> Iterator[subprocess.Popen[bytes]]:
+        # HELM_KUBECONTEXT, HELM_KUBEAPISERVER and the like would select another cluster or user.
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("HELM_KUBE")}
+        environment["HELM_NAMESPACE"] = self.namespace
+        with ExitStack() as files:
+            environment["KUBECONFIG"] = files.enter_context(_private_file(self.kubeconfig))
+            if self.repositories is not None:
+                environment["HELM_REPOSITORY_CONFIG"] = files.enter_context(_private_file(self.repositories))
+            if self.indexes:
+                cache = environment["HELM_REPOSITORY_CACHE"] = files.enter_context(tempfile.TemporaryDirectory())
+                for name, index in self.indexes.items():
+                    Path(cache, f"{name}-index.yaml").write_text(index, encoding="utf-8")
+            program = self.program
+            if program.name != "helm" and sys.platform != "win32":
+                # Helm's file name is its field manager. As `helm4`, it would conflict with the fields of `helm`.
+                program = Path(files.enter_context(tempfile.TemporaryDirectory()), "helm")
+                program.symlink_to(self.program)
+            sys.stdout.flush()
+            with subprocess.Popen(
+                [program, *words],
+                env=environment,
+                stdin=stdin,
+                stdout=stdout,
+                stderr=stderr,
+                close_fds=sys.platform == "win32",
+            ) as helm:
+                yield helm
+
+
+@contextmanager
+def _private_file(content: str) -> Iterator[str]:
+    """Yield a path for child processes. On Linux the file is in memory, so even SIGKILL leaves no credentials behind."""
+    if hasattr(os, "memfd_create"):
+        with os.fdopen(os.memfd_create("helm", 0), "wb", buffering=0) as file:
+            path = Path(f"/proc/self/fd/{file.fileno()}")
+            path.chmod(0o600)
+            file.write(content.encode())
+            yield str(path)
+    else:
+        with tempfile.TemporaryDirectory(prefix="steer-package-") as directory:  # only its owner can enter it
+            path = Path(directory, "config")
+            path.touch(0o600)
+            path.write_bytes(content.encode())
+            yield str(path)
+
+
+@contextmanager
+def forward_signals(child: subprocess.Popen[bytes]) -> Iterator[list[int]]:
+    """Ask Helm to stop, so that it marks the release as failed instead of leaving it pending. Yields the signals received."""
+    received: list[int] = []
+
+    def forward(number: int, _frame: object) -> None:
+        received.append(number)
+        if sys.platform != "win32":  # there, the child gets Ctrl-C from the console, and terminate() would kill it
+            child.terminate()
+
+    numbers = [number for number in STOP_SIGNALS if signal.getsignal(number) is not signal.SIG_IGN]  # as under nohup
+    handlers = {number: signal.signal(number, forward) for number in numbers}
+    try:
+        yield received
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)

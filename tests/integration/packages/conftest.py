@@ -1,0 +1,63 @@
+"""Runs `steer package` in this process, with the `helm` program or with the fallback library."""
+
+import json
+import os
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from steersman_cli.main import run
+from steersman_cli.packages import program
+
+SAMPLE = Path(__file__).parent / "charts/sample"
+
+
+class Result(NamedTuple):
+    exit_code: int
+    stdout: str
+    stderr: str
+
+    @property
+    def json(self):
+        assert self.exit_code == 0, self.stderr
+        return json.loads(self.stdout)
+
+
+@pytest.fixture(autouse=True)
+def private_settings(tmp_path, monkeypatch):
+    for variable in os.environ:
+        if variable.startswith("HELM_"):
+            monkeypatch.delenv(variable)
+    for variable in ("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME", "STEERSMAN_CONFIG", "KUBECONFIG"):
+        monkeypatch.setenv(variable, str(tmp_path / variable))
+    monkeypatch.chdir(Path(__file__).parent)
+
+
+@pytest.fixture(scope="session")
+def helm_path():
+    return program.find() or pytest.skip("Helm 4 is not installed: run scripts/setup")
+
+
+def _runner(path, monkeypatch, capfd):
+    def package(*words):
+        monkeypatch.setattr(program, "find", lambda: path)
+        capfd.readouterr()
+        return Result(run(["package", *map(str, words)]), *capfd.readouterr())
+
+    return package
+
+
+@pytest.fixture
+def helm(helm_path, monkeypatch, capfd):
+    return _runner(helm_path, monkeypatch, capfd)
+
+
+@pytest.fixture
+def library(monkeypatch, capfd):
+    return _runner(None, monkeypatch, capfd)
+
+
+@pytest.fixture(params=["helm", "library"])
+def package(request):
+    return request.getfixturevalue(request.param)
