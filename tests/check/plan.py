@@ -25,6 +25,7 @@ CHECKED = (
     "monitoring",
     "bench",
     "steersman_servers.py",
+    "scripts/setup_helm.py",
     "scripts/setup_venv.py",
     "tests/check",
     "tests/reference",

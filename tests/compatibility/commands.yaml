@@ -3174,7 +3174,7 @@ steer-node run --containerd: {takes: text, default: /run/containerd/containerd.s
 steer-node run --containerd-root: {takes: path, default: /var/lib/containerd}
 steer-node run --data-dir: {takes: path, default: /var/lib/steersman}
 steer-node run --default-runtime: {takes: text}
-steer-node run --envoy-path: {takes: file}
+steer-node run --envoy-path: {takes: path}
 steer-node run --eviction-hard: {takes: text, default: 'memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.available<15%,imagefs.inodesFree<5%,pid.available<5%'}
 steer-node run --eviction-max-pod-grace-period: {takes: integer range}
 steer-node run --eviction-minimum-reclaim: {takes: text}
