@@ -133,7 +133,7 @@ def _own_code() -> dict[str, Path]:
 
 
 def _installed_dependencies() -> list[Distribution]:
-    """All that Steersman needs, from the running installation."""
+    """Return Steersman's direct and indirect dependencies in the running installation."""
     packages: dict[str, Distribution] = {}
     pending = ["steersman"]
     while pending:
@@ -175,7 +175,7 @@ def assemble(directory: Path, release: Release) -> None:
 
 
 def _create_environment(directory: Path, release: Release) -> Path:
-    """Create all but the packages; return the directory for those."""
+    """Create an empty virtual environment, and return its site-packages directory."""
     site = release.platform.site_packages(directory)
     site.mkdir(parents=True)
     (directory / "bin").mkdir()

@@ -48,7 +48,7 @@ from steersman_common import logs, memory
 
 log = logging.getLogger("node")
 
-SHORTEST_INTERVAL_S, LONGEST_INTERVAL_S = 0.1, 600.0  # of measuring: less is too costly, more is uninformative
+SHORTEST_INTERVAL_S, LONGEST_INTERVAL_S = 0.1, 600.0  # the limits of --metrics-interval
 
 
 def _token(token: str, token_file: Path | None) -> str:
@@ -66,7 +66,7 @@ def _token(token: str, token_file: Path | None) -> str:
 
 
 def parse_interval(text: str) -> float:
-    """Seconds of "15s", "500ms" or "15"; at least a tenth of one."""
+    """Convert "15s", "500ms" or "15" to seconds, and check the limits."""
     number, factor = (text[:-2], 1e-3) if text.endswith("ms") else (text.removesuffix("s"), 1.0)
     try:
         seconds = float(number) * factor
@@ -269,7 +269,7 @@ def run(
         except BlockingIOError:  # two agents would fight over the same pods
             raise click.ClickException(f"another agent is already running with --data-dir {data_dir}") from None
         standby.start(data_dir)
-        _share(kubelet_dir)
+        _prepare_csi(kubelet_dir)
         podlogs.bind_mount(config.logs_dir)
         listeners.open(data_dir, has_joined=IdentityFile(data_dir).load() is not None)
         config = replace(config, kubelet_port=listeners.kubelet_port)
@@ -299,8 +299,8 @@ def run(
         listeners.close()
 
 
-def _share(kubelet_dir: Path) -> None:
-    """Prepare the directories of drivers of volumes. Pods without such volumes need none of it."""
+def _prepare_csi(kubelet_dir: Path) -> None:
+    """Prepare the directories of CSI drivers. A failure affects only pods with CSI volumes."""
     try:
         csi.prepare(kubelet_dir)
     except OSError as error:

@@ -2,8 +2,8 @@
 
 Its configuration comes from the control plane.
 
-An agent that has received nothing yet leaves a running Envoy alone, which goes on with what it has. What keeps Ingresses
-from being served is reported by an event of the node, once.
+An agent that has received nothing yet leaves a running Envoy alone, which keeps its configuration. A problem that
+prevents serving Ingresses is reported once, as an event of the Node.
 """
 
 from __future__ import annotations
@@ -82,8 +82,8 @@ class EnvoyManager:
         self.rejection: Callable[[Route], str] = lambda _route: ""
         self.member: Callable[[], Member | None] = _do_nothing
         self.on_mesh: Callable[[], None] = _do_nothing
-        self._mark = folder / "serves-mesh"  # for the next agent, which finds Envoy running
-        self.serves_mesh = self._mark.exists() and bool(self.process.pid)
+        self._mesh_marker = folder / "serves-mesh"  # for the next agent, which finds Envoy running
+        self.serves_mesh = self._mesh_marker.exists() and bool(self.process.pid)
         self.on_ports: Callable[[], None] = _do_nothing
         self._ports_file = folder / "open-ports.json"  # likewise
         self._published = asyncio.Event()
@@ -93,7 +93,7 @@ class EnvoyManager:
                 self.open_ports = msgspec.json.decode(self._ports_file.read_bytes(), type=frozenset[OpenPort])
 
     def changed(self, difference: Difference) -> None:
-        """Look again if this may matter to the proxy."""
+        """Schedule a configuration update if the change can affect the proxy."""
         if difference.proxy or difference.pods or difference.network or difference.secrets or difference.config_maps:
             self._outdated.set()
 
@@ -101,14 +101,14 @@ class EnvoyManager:
         self._outdated.set()
 
     async def metrics(self) -> bytes:
-        """Envoy's own page for Prometheus, without unused series."""
+        """Return Envoy's Prometheus metrics, without unused series."""
         try:
             return await self.process.ask("/stats/prometheus?usedonly") if self.process.pid else b""
         except OSError:
             return b""
 
     async def run(self) -> None:
-        """Serve while there is something to serve."""
+        """Run Envoy whenever the node has proxy ports or is in the mesh."""
         while True:
             proxy_ports = self.ports()
             if proxy_ports is not None and (proxy_ports.ports or self.member() is not None):
@@ -127,8 +127,8 @@ class EnvoyManager:
         return replace(ports, ports=()) if ports is not None and self._node in ports.excluded else ports
 
     async def _serve(self) -> None:
-        """Until there is nothing to serve."""
-        from node.envoy.serving import ConfigurationServer  # noqa: PLC0415 - Envoy's messages: only those load them who need them
+        """Configure and supervise Envoy until it is no longer needed."""
+        from node.envoy.serving import ConfigurationServer  # noqa: PLC0415 - only nodes with Envoy load its protobuf messages
 
         self._folder.mkdir(mode=0o700, exist_ok=True)
         serving = ConfigurationServer(
@@ -160,7 +160,7 @@ class EnvoyManager:
             await serving.stop()
 
     async def _supervise(self) -> None:
-        """Start Envoy, and start it again when it ended."""
+        """Start Envoy, and restart it when it exits."""
         reported_pid = 0
         started = False
         while True:
@@ -199,16 +199,16 @@ class EnvoyManager:
             pause_s = LISTENER_POLL_S
             while (proxy_ports := self.ports()) is not None:
                 self._published.clear()
-                wanted = frozenset(OpenPort(port.protocol, port.number) for port in proxy_ports.ports)
-                if wanted <= self.open_ports:
-                    self._set_open_ports(wanted)
+                desired = frozenset(OpenPort(port.protocol, port.number) for port in proxy_ports.ports)
+                if desired <= self.open_ports:
+                    self._set_open_ports(desired)
                     break
                 with suppress(OSError):
                     listeners = {
                         line.partition("::")[0] for line in (await self.process.ask("/listeners")).decode().split()
                     }
                     self._set_open_ports(
-                        frozenset(port for port in wanted if f"{port.protocol.lower()}-{port.number}" in listeners)
+                        frozenset(port for port in desired if f"{port.protocol.lower()}-{port.number}" in listeners)
                     )
                 await asyncio.sleep(pause_s)
                 pause_s = LISTENER_POLL_S if self._published.is_set() else min(2 * pause_s, CHECK_PERIOD_S)
@@ -226,9 +226,9 @@ class EnvoyManager:
         if joined != self.serves_mesh:
             self.serves_mesh = joined
             if joined:
-                self._mark.touch()
+                self._mesh_marker.touch()
             else:
-                self._mark.unlink(missing_ok=True)
+                self._mesh_marker.unlink(missing_ok=True)
             self.on_mesh()
 
     def _report_problem(self, reason: str, message: str) -> None:

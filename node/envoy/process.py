@@ -1,7 +1,7 @@
 """Starts the Envoy process. Envoy outlives the agent, and the next agent adopts it.
 
-<data>/envoy/bootstrap.json    what it starts with: where the agent's socket is
-<data>/envoy/pid               its process
+<data>/envoy/bootstrap.json    the bootstrap configuration, with the path of the agent's socket
+<data>/envoy/pid               its process ID
 <data>/envoy/access.log        a line for each request; when it is full it becomes access.log.1
 <data>/envoy/envoy.log         its own log
 <data>/envoy/run/              the only directory that it may write to; `admin.sock` is a link into it
@@ -24,7 +24,7 @@ from steersman._files import write_atomically
 
 log = logging.getLogger(__name__)
 
-DRAIN_S: Final = 60  # how long connections of a chain that changed may go on
+DRAIN_S: Final = 60  # how long connections of a changed filter chain may continue
 WORKERS_MAX: Final = 16
 MAX_ACCESS_LOG_BYTES: Final = 64 << 20  # bytes of access log
 STOP_S: Final = 5.0
@@ -81,13 +81,13 @@ class EnvoyProcess:
         """The pid of the running Envoy; 0 if there is none."""
         try:
             pid = int(self._pid_file.read_text())
-            with suppress(ChildProcessError):  # it is another agent's
+            with suppress(ChildProcessError):  # an earlier agent started it
                 if os.waitpid(pid, os.WNOHANG)[0] == 0 and pid == self._child:
                     return pid  # its command line is empty for a moment while it leaves the launcher
-            ours = str(self.folder / "bootstrap.json").encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
+            is_envoy = str(self.folder / "bootstrap.json").encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
         except (OSError, ValueError):
             return 0
-        return pid if ours else 0
+        return pid if is_envoy else 0
 
     @property
     def runs_as_root(self) -> bool:
@@ -141,7 +141,7 @@ class EnvoyProcess:
         log.info("started Envoy (pid %d)", pid)
 
     async def stop(self) -> None:
-        """End it, and wait until its ports are free."""
+        """Stop Envoy, and wait until its ports are free."""
         pid = self.pid
         if not pid:
             return
@@ -156,17 +156,17 @@ class EnvoyProcess:
                 await asyncio.sleep(RETRY_S)
 
     async def ask(self, path: str, *, method: str = "GET") -> bytes:
-        """A page of Envoy's admin interface. Raises OSError."""
+        """Return a page of Envoy's admin interface. Raises OSError."""
         import aiohttp  # noqa: PLC0415 - 6 MB that only nodes with Envoy need
 
         connector = aiohttp.UnixConnector(path=str(self.folder / "admin.sock"))
         try:
             async with (
                 aiohttp.ClientSession(connector=connector) as session,
-                session.request(method, f"http://envoy{path}") as answer,
+                session.request(method, f"http://envoy{path}") as response,
             ):
-                answer.raise_for_status()
-                return await answer.read()
+                response.raise_for_status()
+                return await response.read()
         except aiohttp.ClientError as error:
             raise OSError(f"Envoy's admin interface: {error}") from error
 
