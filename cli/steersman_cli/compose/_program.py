@@ -40,7 +40,7 @@ def find() -> Path:
     bundled = _bundled()
     user_plugins = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker", "cli-plugins")
     versions: dict[Path, tuple[int, ...]] = {}
-    for directory in (user_plugins, *PLUGIN_DIRECTORIES, *os.get_exec_path()):
+    for directory in (str(user_plugins), *PLUGIN_DIRECTORIES, *os.get_exec_path()):
         path = shutil.which("docker-compose", path=directory)
         # Windows also searches the working directory, which belongs to the project.
         if path and (program := Path(path)).is_absolute() and program.resolve() != bundled:

@@ -12,6 +12,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from steersman_cli.commands.apps.package.passthrough import UNPARSED
 from steersman_cli.framework.groups import LazyGroup, summary_of
 from steersman_cli.main import steer
 
@@ -59,6 +60,7 @@ def parse(arguments: list[str]) -> list[click.Command]:
         name, command, rest = command.resolve_command(context, rest)
         context = command.make_context(name, rest, parent=context)
         chain.append(command)
+    assert UNPARSED not in context.meta, "`steer package` does not declare this command or flag"
     return chain
 
 

@@ -13,6 +13,8 @@ from steersman_cli.framework.output import print_warnings
 from steersman_cli.packages.charts import ChartError
 from steersman_cli.packages.process import HelmExitError
 
+UNPARSED = f"{__name__}.unparsed"  # the key in `Context.meta` of the arguments for Helm
+
 
 class HelmCommand(click.Command):
     """A command that Helm has too. `--wait`, `--dry-run` and `--server-side` take a value only after `=`, as there."""
@@ -29,8 +31,13 @@ class HelmCommand(click.Command):
         except click.BadParameter as error:
             if error.param is None or error.param.name != "output":
                 raise
-        pass_through(ctx.obj, [*_helm_command(ctx), *args])
-        raise click.exceptions.Exit
+        ctx.meta[UNPARSED] = args
+        return []
+
+    def invoke(self, ctx: click.Context) -> Any:
+        if UNPARSED in ctx.meta:
+            return pass_through(ctx.obj, [*_helm_command(ctx), *ctx.meta[UNPARSED]])
+        return super().invoke(ctx)
 
 
 class HelmGroup(LazyGroup):
@@ -40,8 +47,8 @@ class HelmGroup(LazyGroup):
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         if self.get_command(ctx, args[0]) is None and not ctx.resilient_parsing:
-            pass_through(ctx.obj, [*_helm_command(ctx), *args])
-            ctx.exit()
+            ctx.meta[UNPARSED] = args[1:]
+            return args[0], HelmCommand(args[0]), []
         return super().resolve_command(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -55,6 +62,6 @@ class HelmGroup(LazyGroup):
 
 def _helm_command(ctx: click.Context) -> list[str]:
     """Return the names of the commands below `steer package`."""
-    if ctx.parent is None or ctx.command.name == "package":
+    if ctx.parent is None or not isinstance(ctx.parent.command, HelmGroup):
         return []
     return [*_helm_command(ctx.parent), str(ctx.command.name)]
