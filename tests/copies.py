@@ -102,6 +102,7 @@ def serve(listener: socket.socket) -> None:
                 status = 1
             with suppress(OSError):  # nobody reads any more
                 sys.stdout.flush()
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)  # the client's exit must not run the command's handler
             with suppress(OSError):  # the client was killed
                 client.send(bytes([status]))
             os._exit(status)
