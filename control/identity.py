@@ -89,6 +89,18 @@ class Caller(msgspec.Struct, frozen=True):
         return self.user.removeprefix(NODE_PREFIX) if NODES in self.groups and self.user.startswith(NODE_PREFIX) else ""
 
 
+def user_info(caller: Caller) -> dict[str, Any]:
+    """Return a caller as authentication/v1's UserInfo."""
+    info: dict[str, Any] = {"username": caller.user}
+    if caller.uid:
+        info["uid"] = caller.uid
+    # Kubernetes adds system:authenticated last.
+    info["groups"] = sorted(caller.groups, key=lambda group: (group == AUTHENTICATED, group))
+    if caller.extra:
+        info["extra"] = {name: list(values) for name, values in sorted(caller.extra.items())}
+    return info
+
+
 def member(name: str) -> Caller:
     """The control plane's member `name` itself."""
     return Caller(MEMBER_PREFIX + name, frozenset((MEMBERS, AUTHENTICATED)))

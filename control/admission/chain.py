@@ -10,7 +10,7 @@ steps, and the validating ones after the validating steps.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
@@ -155,3 +155,9 @@ def run(steps: tuple[Step, ...], request: Request, view: View) -> None:
         refusal = step(request, view)
         if refusal is not None:
             raise refusal
+
+
+def newest_name(classes: Iterable[Mapping[str, Any]]) -> str:
+    """Choose among default classes: the newest, and then the first by name. Return "" if there is none."""
+    created = {item["metadata"]["name"]: item["metadata"].get("creationTimestamp", "") for item in classes}
+    return str(max(sorted(created), key=created.__getitem__, default=""))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from control.admission.chain import CREATE, Request, View
+from control.admission.chain import CREATE, Request, View, newest_name
 from control.registry.kinds.networking import CLASS_ANNOTATION
 from steersman.errors import ApiError
 
@@ -17,11 +17,7 @@ def admit(request: Request, view: View) -> ApiError | None:
     ingress = request.subject
     if ingress["spec"].get("ingressClassName") or CLASS_ANNOTATION in ingress["metadata"].get("annotations", {}):
         return None
-    classes = (ingress_class["metadata"] for ingress_class in view.objects("IngressClass", ""))
-    defaults = [metadata for metadata in classes if metadata.get("annotations", {}).get(DEFAULT) == "true"]
-    if defaults:
-        newest = max(metadata.get("creationTimestamp", "") for metadata in defaults)
-        ingress["spec"]["ingressClassName"] = min(
-            metadata["name"] for metadata in defaults if metadata.get("creationTimestamp", "") == newest
-        )
+    classes = view.objects("IngressClass", "")
+    if name := newest_name(item for item in classes if item["metadata"].get("annotations", {}).get(DEFAULT) == "true"):
+        ingress["spec"]["ingressClassName"] = name
     return None

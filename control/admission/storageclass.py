@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from control.admission.chain import CREATE, UPDATE, Request, View
+from control.admission.chain import CREATE, UPDATE, Request, View, newest_name
 from control.registry.kinds.persistentvolumes import CLASS_ANNOTATION, class_of
 from control.registry.kinds.storage import is_default
 from steersman import quantity
@@ -27,15 +27,8 @@ def _choose_class(claim: dict[str, Any], view: View) -> None:
     spec = claim["spec"]
     if "storageClassName" in spec or CLASS_ANNOTATION in claim["metadata"].get("annotations", {}):
         return
-    defaults = [storage_class for storage_class in view.objects("StorageClass", "") if is_default(storage_class)]
-    if defaults:
-        newest = max(storage_class["metadata"].get("creationTimestamp", "") for storage_class in defaults)
-        names = [
-            metadata["name"]
-            for metadata in (storage_class["metadata"] for storage_class in defaults)
-            if metadata.get("creationTimestamp", "") == newest
-        ]
-        spec["storageClassName"] = min(names)
+    if name := newest_name(filter(is_default, view.objects("StorageClass", ""))):
+        spec["storageClassName"] = name
 
 
 def _storage(claim: Mapping[str, Any]) -> Any:

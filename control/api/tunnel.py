@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
 import aiohttp
@@ -34,6 +35,23 @@ class Pump:
         self._duplex = duplex
         self._head_only = head_only
         self.problem = ""
+
+    @asynccontextmanager
+    async def connected(self) -> AsyncIterator[socket.socket]:
+        """Yield a socket that is connected to the stream. Both are closed on exit."""
+        client_end, pump_end = socket.socketpair()
+        client_end.setblocking(False)
+        pump_end.setblocking(False)
+        pumping = asyncio.create_task(self.run(pump_end))
+        try:
+            yield client_end
+        finally:
+            pumping.cancel()
+            await asyncio.gather(pumping, return_exceptions=True)
+            client_end.close()
+            pump_end.close()
+            with suppress(ApiError):
+                await self._duplex.close()
 
     async def run(self, sock: socket.socket) -> None:
         reader, writer = await asyncio.open_connection(sock=sock)

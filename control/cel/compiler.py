@@ -21,7 +21,7 @@ from typing import Any, Final
 from control.cel import closures, types
 from control.cel.budget import PATTERNS, charge_nested, compare
 from control.cel.closures import Code, Frame, NoSuchKeyError
-from control.cel.costs import SizeOf, estimate
+from control.cel.costs import COMPREHENSIONS, SizeOf, estimate
 from control.cel.library import FUNCTIONS, Overload
 from control.cel.names import unescaped
 from control.cel.syntax import (
@@ -64,12 +64,6 @@ _TYPE_NAMES: Final = {
     "map": map_of(DYN, DYN),
     "type": types.TYPE,
 }
-_COMPREHENSIONS: Final = frozenset(
-    (
-        *("all", "exists", "exists_one", "existsOne", "map", "filter", "sortBy"),
-        *("transformList", "transformMap", "transformMapEntry"),
-    )
-)
 # Macros that also filter, if they are given a condition.
 _FILTERING: Final = frozenset(("map", "transformList", "transformMap", "transformMapEntry"))
 _ORDERED: Final = frozenset(("int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes", "dyn"))
@@ -362,7 +356,7 @@ class _Compiler:
                     raise self.error(tree, "invalid argument to has() macro")
                 return self.select(args[0], test=True)
         if tree.target is not None:
-            if name in _COMPREHENSIONS and args and isinstance(args[0], Name) and len(args) >= _ONE_VARIABLE:
+            if name in COMPREHENSIONS and args and isinstance(args[0], Name) and len(args) >= _ONE_VARIABLE:
                 return self.comprehension(tree)
             if name in ("optMap", "optFlatMap") and len(args) == _ONE_VARIABLE and isinstance(args[0], Name):
                 return self.opt_map(tree)

@@ -34,7 +34,7 @@ _ONE_STEP: Final = frozenset(("ip", "cidr", "quantity", "semver"))  # types whos
 _TEXT_ARGUMENT: Final = frozenset(
     ("url", "cidr", "ip", "isIP", "isCIDR", "quantity", "isQuantity", "semver", "isSemver")
 )
-_LOOPS: Final = frozenset(
+COMPREHENSIONS: Final = frozenset(
     (
         *("all", "exists", "exists_one", "existsOne", "map", "filter", "sortBy"),
         *("transformList", "transformMap", "transformMapEntry"),
@@ -111,7 +111,7 @@ class _Estimator:
         name, args, target = tree.function, tree.args, tree.target
         if name == "has" and target is None and isinstance(args[0], Select):
             return self.cost(args[0].operand)
-        if target is not None and name in _LOOPS and isinstance(args[0], Name):
+        if target is not None and name in COMPREHENSIONS and isinstance(args[0], Name):
             return self.loop(tree, target)
         if target is not None and name in ("optMap", "optFlatMap") and isinstance(args[0], Name):
             return self.optional(tree, target)

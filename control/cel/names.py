@@ -2,34 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
-
-_RESERVED_WORDS: Final = frozenset(
-    (
-        "as",
-        "break",
-        "const",
-        "continue",
-        "else",
-        "for",
-        "function",
-        "if",
-        "import",
-        "let",
-        "loop",
-        "package",
-        "namespace",
-        "return",
-        "var",
-        "void",
-        "while",
-    )
-)
+from control.cel.syntax import RESERVED
 
 
 def escaped(name: str) -> str | None:
     """Escape a property name for CEL (`a__dot__b`, `__namespace__`). Return None if it cannot become an identifier."""
-    if name in ("true", "false", "null", "in") or name in _RESERVED_WORDS:
+    if name in ("true", "false", "null", "in") or name in RESERVED:
         return f"__{name}__"
     result = (
         name.replace("__", "__underscores__").replace(".", "__dot__").replace("-", "__dash__").replace("/", "__slash__")
@@ -43,7 +21,7 @@ def unescaped(name: str) -> str:
     if (
         name.startswith("__")
         and name.endswith("__")
-        and (inner in _RESERVED_WORDS or inner in ("true", "false", "null", "in"))
+        and (inner in RESERVED or inner in ("true", "false", "null", "in"))
     ):
         return inner
     result = name.replace("__dot__", ".").replace("__dash__", "-").replace("__slash__", "/")

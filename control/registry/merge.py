@@ -42,7 +42,7 @@ def apply_patch(
         ApiError: 400, the patch is malformed; 413, it has too many operations; 415, this kind has no schema for a patch
             of this format; 422, it can't be applied to this object, or its result does not fit the schema.
     """
-    if patch_type == STRATEGIC and resource.is_custom:
+    if patch_type == STRATEGIC and (resource.is_custom or not resource.strategic):
         raise ApiError("UnsupportedMediaType", NOT_STRATEGIC)
     lenient = WARN if mode == STRICT else mode
     value, messages = codec.parse_value(patch, lenient)
@@ -50,12 +50,6 @@ def apply_patch(
     match patch_type:
         case "json":
             result = patches.json_patch(document, value)
-        case "strategic" if not resource.strategic:
-            raise ApiError(
-                "UnsupportedMediaType",
-                "the body of the request was in an unknown format - accepted media types include: "
-                "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml",
-            )
         case "merge" | "strategic":
             if not isinstance(value, dict):
                 raise bad_request(f"a {patch_type} patch must be a JSON object")

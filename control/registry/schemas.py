@@ -34,7 +34,7 @@ CANONICAL_TIME = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
 CANONICAL_MICRO_TIME = r"^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}\.[0-9]{6}Z$"
 BASE64 = r"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"
 
-_KEY_DEFAULTS: Final = {"protocol": "TCP"}  # defaults of list keys, which the published schemas omit
+KEY_DEFAULTS: Final = {"protocol": "TCP"}  # defaults of list keys, which the published schemas omit
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 _SPECIAL = {
@@ -172,7 +172,7 @@ class Definitions:
             schema.merge_key = source.get("x-kubernetes-patch-merge-key", "")
             schema.list_keys = tuple(source.get("x-kubernetes-list-map-keys", ()))
             schema.list_type = source.get("x-kubernetes-list-type", "")
-            schema.key_defaults = {name: _KEY_DEFAULTS[name] for name in schema.list_keys if name in _KEY_DEFAULTS}
+            schema.key_defaults = {name: KEY_DEFAULTS[name] for name in schema.list_keys if name in KEY_DEFAULTS}
 
     def _resolve(self, source: dict[str, Any]) -> Schema:
         reference = source.get("$ref")

@@ -30,7 +30,7 @@ from typing import Any, Final
 
 import msgspec
 
-from control.registry.schemas import Field, Schema
+from control.registry.schemas import KEY_DEFAULTS, Field, Schema
 from steersman.errors import bad_request
 
 PATCH, RETAIN, ORDER, DELETE = "$patch", "$retainKeys", "$setElementOrder/", "$deleteFromPrimitiveList/"
@@ -112,8 +112,6 @@ def _strip_object_directives(value: Dict) -> Dict:
     }
 
 
-_KEY_DEFAULTS: Final = {"protocol": "TCP"}  # defaults for the parts of a composite key that an item omits
-
 Identity = Callable[[Any], Hashable]
 
 
@@ -136,7 +134,7 @@ def _identity_function(schema: Schema, path: str, existing: list[Any], patch_ite
         same_key = by_merge_key.get(_hashable(item[key]), ())
         if len(same_key) == 1 and same_key[0] not in fully_keyed and any(name not in item for name in keys):
             return same_key[0]
-        return tuple(_hashable(item.get(name, _KEY_DEFAULTS.get(name))) for name in keys)
+        return tuple(_hashable(item.get(name, KEY_DEFAULTS.get(name))) for name in keys)
 
     if len(keys) > 1:
         for item in existing:
@@ -235,7 +233,7 @@ def _target_index(schema: Schema, same_key: list[IndexedItem], item: Dict) -> in
     """Return the index of the item whose composite key matches the patch item, or 0 if none does."""
 
     def keys(candidate: Dict) -> list[Any]:
-        return [candidate.get(name, _KEY_DEFAULTS.get(name)) for name in schema.list_keys]
+        return [candidate.get(name, KEY_DEFAULTS.get(name)) for name in schema.list_keys]
 
     return next((index for index, (_, candidate) in enumerate(same_key) if keys(candidate) == keys(item)), 0)
 

@@ -34,7 +34,7 @@ from control.api.audit.policy import (
     Verdict,
 )
 from control.api.audit.sink import AuditLog
-from control.identity import Caller
+from control.identity import Caller, user_info
 from control.registry import Resource
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError
@@ -216,10 +216,10 @@ class Entry:
             "stage": stage,
             "requestURI": attributes.path,
             "verb": attributes.verb,
-            "user": _user(attributes.user),
+            "user": user_info(attributes.user),
         }
         if attributes.caller.behind is not None:
-            event["impersonatedUser"] = _user(attributes.caller)
+            event["impersonatedUser"] = user_info(attributes.caller)
         if attributes.sources:
             event["sourceIPs"] = list(attributes.sources)
         if attributes.user_agent:
@@ -286,16 +286,6 @@ def _name_in(body: bytes) -> str:
         return _named.decode(body).metadata.name if body else ""
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return ""  # a request that is refused for this is still logged
-
-
-def _user(caller: Caller) -> dict[str, Any]:
-    user_info: dict[str, Any] = {"username": caller.user}
-    if caller.uid:
-        user_info["uid"] = caller.uid
-    user_info["groups"] = sorted(caller.groups)
-    if caller.extra:
-        user_info["extra"] = {key: list(values) for key, values in caller.extra.items()}
-    return user_info
 
 
 def _micro_time(when: dt.datetime) -> str:

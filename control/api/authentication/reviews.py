@@ -8,11 +8,9 @@ on.
 
 from __future__ import annotations
 
-from typing import Any
-
 from control.api.authentication.authenticator import Authenticator, CredentialError
 from control.api.virtual import Virtual
-from control.identity import AUTHENTICATED, Caller
+from control.identity import Caller, user_info
 from control.registry import Document
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
@@ -48,16 +46,3 @@ class SelfSubjectReviews(Virtual):
         """Return the review with the caller's identity, after impersonation."""
         document["status"] = {"userInfo": user_info(caller)}
         return document
-
-
-def user_info(caller: Caller) -> dict[str, Any]:
-    """Return a caller as authentication/v1's UserInfo."""
-    info: dict[str, Any] = {"username": caller.user}
-    if caller.uid:
-        info["uid"] = caller.uid
-    if caller.groups:
-        # Kubernetes adds system:authenticated last.
-        info["groups"] = sorted(caller.groups, key=lambda group: (group == AUTHENTICATED, group))
-    if caller.extra:
-        info["extra"] = {name: list(values) for name, values in sorted(caller.extra.items())}
-    return info

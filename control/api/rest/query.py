@@ -24,7 +24,7 @@ DEFAULT_TIMEOUT_S: Final = 60.0  # for a request other than a watch; clients can
 META_GROUP: Final = "meta.k8s.io"
 EXACT, NOT_OLDER = "Exact", "NotOlderThan"
 
-_FALSE: Final = frozenset(("0", "f", "F", "FALSE", "false", "False"))
+_FALSE: Final = frozenset(("0", "f", "false"))
 _VALIDATION: Final = {
     "Ignore": pb.WriteOptions.IGNORE,
     "Warn": pb.WriteOptions.WARN,
@@ -55,7 +55,7 @@ def flag(query: Query, name: str) -> bool | None:
     value = query.get(name)
     if value is None:
         return None
-    return value not in _FALSE  # Kubernetes takes every other value for true
+    return value.lower() not in _FALSE  # Kubernetes takes every other value for true
 
 
 def number(query: Query, name: str) -> int | None:

@@ -17,7 +17,7 @@ import os
 import socket
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -151,23 +151,12 @@ class WebhookClient:
         if self._dial is None:
             raise WebhookError("pods are not reachable from this member: set the webhook's url instead of its service")
         duplex = await self._dial(service["namespace"], endpoint.pod, endpoint.port)
-        http_socket, pump_socket = socket.socketpair()
-        http_socket.setblocking(False)
-        pump_socket.setblocking(False)
         pump = Pump(duplex)
-        pumping = asyncio.create_task(pump.run(pump_socket))
         try:
-            async with aiohttp.ClientSession(connector=Connector(http_socket, tls, host)) as session:
+            async with pump.connected() as sock, aiohttp.ClientSession(connector=Connector(sock, tls, host)) as session:
                 yield session, base
         except aiohttp.ClientError as error:
             raise WebhookError(pump.problem or str(error)) from None
-        finally:
-            pumping.cancel()
-            await asyncio.gather(pumping, return_exceptions=True)
-            for end in (http_socket, pump_socket):
-                end.close()
-            with suppress(ApiError):
-                await duplex.close()
 
     def _endpoint(self, service_ref: Mapping[str, Any]) -> Endpoint:
         """Pick a random ready endpoint of a Service. Raises WebhookError."""

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from control.admission import Request, View
+from control.identity import user_info
 from control.registry import Resource
 from control.registry.selectors import parsed
 
@@ -99,11 +100,6 @@ def matching_resource(
 def review_request(request: Request, sent: Resource, uid: str = "") -> Document:
     """Build an AdmissionReview's request, without the objects. `sent` is the version that the client requested."""
     resource, caller = request.resource, request.caller
-    user: Document = {"username": caller.user, "groups": sorted(caller.groups)}
-    if caller.uid:
-        user["uid"] = caller.uid
-    if caller.extra:
-        user["extra"] = {name: list(values) for name, values in caller.extra.items()}
     kind = request.kind._asdict()
     review: Document = {
         "uid": uid,
@@ -115,7 +111,7 @@ def review_request(request: Request, sent: Resource, uid: str = "") -> Document:
         "requestResource": {"group": sent.group, "version": sent.version, "resource": sent.plural},
         "name": request.name,
         "operation": request.operation,
-        "userInfo": user,
+        "userInfo": user_info(caller),
         "dryRun": request.dry_run,
     }
     if request.operation in OPTIONS:

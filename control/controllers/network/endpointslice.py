@@ -39,7 +39,7 @@ from steersman import quantity
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Create, Delete, Failure, Patch, Plan, RecordEvent, Result
 from steersman.selectors import from_labels
-from steersman.types import EndpointSlice, Node, Service
+from steersman.types import EndpointSlice, Node, Service, core
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from steersman.types.core import ObjectReference, ServicePort
 from steersman_common.labels import ZONE_LABEL
@@ -170,7 +170,7 @@ def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
     return tuple(ports)
 
 
-def target_port(port: ServicePort, pod: Pod) -> int | None:
+def target_port(port: ServicePort, pod: core.Pod) -> int | None:
     """Resolve a targetPort to a number. Return None if the pod has no port with that name and protocol."""
     target = port.target_port
     if isinstance(target, int):

@@ -14,12 +14,12 @@ Source: KEP-85, Kubernetes' disruption controller.
 from __future__ import annotations
 
 import datetime as dt
-import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.workloads.rollout import scaled
 from control.views import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import reference
@@ -115,16 +115,9 @@ def required_counts(view: View, pods: list[Pod]) -> tuple[int, int, list[str]]:
     owners = {view.owners[pod.uid] for pod in pods if pod.uid in view.owners}
     expected = sum(view.scales.get(uid, 0) for uid in owners)
     if spec.max_unavailable is not None:
-        return expected, max(0, expected - _scaled(spec.max_unavailable, expected)), unmanaged
+        return expected, max(0, expected - scaled(spec.max_unavailable, expected, up=True)), unmanaged
     assert spec.min_available is not None
-    return expected, _scaled(spec.min_available, expected), unmanaged
-
-
-def _scaled(value: int | str, total: int) -> int:
-    """Resolve a number, or a percentage of `total` rounded up."""
-    if isinstance(value, int):
-        return value
-    return math.ceil(int(value.removesuffix("%")) * total / 100)
+    return expected, scaled(spec.min_available, expected, up=True), unmanaged
 
 
 def _pending_evictions(budget: PodDisruptionBudget, pods: list[Pod], now: dt.datetime, plan: Plan) -> dict[str, str]:

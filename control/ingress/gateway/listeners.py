@@ -12,8 +12,8 @@ from typing import Any, Final
 from control.ingress.claims import Source
 from control.ingress.gateway.addresses import OwnAddress, private_table
 from control.ingress.gateway.conditions import condition
-from control.ingress.gateway.references import Problem, References
-from control.ingress.gateway.views import GROUP, Condition, Gateway, Listener, ListenerSet, RouteNamespaces
+from control.ingress.gateway.references import Problem, References, resolved
+from control.ingress.gateway.views import GROUP, Gateway, Listener, ListenerSet, RouteNamespaces
 from control.ingress.rules import ALL
 from steersman.selectors import from_label_selector
 from steersman.types.proxy import Chain, ClientValidation, Port
@@ -145,14 +145,8 @@ class ListenerState:
             "name": self.listener.name,
             "supportedKinds": [{"group": GROUP, "kind": kind} for kind in self.kinds],
             "attachedRoutes": len(self.routes),
-            "conditions": [conflict, accepted, _resolved(self.unresolved), programmed],
+            "conditions": [conflict, accepted, resolved(filter(None, [self.unresolved])), programmed],
         }
-
-
-def _resolved(problem: Problem | None) -> Condition:
-    if problem is None:
-        return condition("ResolvedRefs", True, "ResolvedRefs")
-    return condition("ResolvedRefs", False, problem.reason, problem.message)
 
 
 def validate_listeners(

@@ -7,6 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
+from control.controllers.workloads.rollout import scaled
 from control.insight.state.families import (
     Document,
     Family,
@@ -35,11 +36,7 @@ def _bound(field: str) -> Series:
         if limit is None:
             return
         replicas = document["spec"].get("replicas", 1)
-        if isinstance(limit, str) and limit.endswith("%"):
-            share = int(limit[:-1]) * replicas
-            yield {}, float(-(-share // 100) if field == "maxSurge" else share // 100)
-        else:
-            yield {}, float(limit)
+        yield {}, float(scaled(limit, replicas, up=field == "maxSurge"))
 
     return series
 

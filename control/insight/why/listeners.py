@@ -7,6 +7,7 @@ from functools import partial
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
+from control.controllers.network import endpointslice
 from control.insight.why.explanation import Explanation, Grade, label, listed, several
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
@@ -34,14 +35,8 @@ def declared_ports(pod: Pod) -> Iterator[ContainerPort]:
 
 
 def target_port(pod: Pod, port: ServicePort) -> int:
-    """Resolve a targetPort to a number. Return 0 if the pod has no port with that name and protocol."""
-    target = port.target_port or port.port
-    if isinstance(target, int):
-        return target
-    named = (
-        declared for declared in declared_ports(pod) if (declared.name, declared.protocol) == (target, port.protocol)
-    )
-    return next((declared.container_port for declared in named), 0)
+    """Return the port that the pod's endpoint has, or 0 if the pod has no port with that name and protocol."""
+    return endpointslice.target_port(port, pod) or 0
 
 
 def fault(sockets: Sockets, protocol: str, number: int) -> Fault | None:

@@ -18,6 +18,7 @@ from control.cel.values import NONE, Optional, equal
 from control.registry.custom import jsonpath
 from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.sizes import size_of
+from control.registry.custom.values import list_map_key
 from control.registry.fielderrors import ErrorList, at, keyed
 
 OBJECT_BUDGET: Final = 2_000_000  # steps of all rules on one object: a second at the very worst
@@ -119,16 +120,14 @@ class Rules:
                     return False
         elif isinstance(value, list) and self.items is not None:
             keys = self.schema.list_keys if self.schema.list_type == "map" else ()
-            old_by_key = {_key(member, keys): member for member in old} if keys and isinstance(old, list) else {}
+            old_by_key = (
+                {list_map_key(member, keys): member for member in old} if keys and isinstance(old, list) else {}
+            )
             for index, item in enumerate(value):
-                old_item = old_by_key.get(_key(item, keys), _ABSENT) if keys else _ABSENT
+                old_item = old_by_key.get(list_map_key(item, keys), _ABSENT) if keys else _ABSENT
                 if not self.items.run_all(item, old_item, at(path, index), errors, budget):
                     return False
         return True
-
-
-def _key(member: Any, keys: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(repr(member.get(name)) for name in keys) if isinstance(member, dict) else ()
 
 
 def _run(

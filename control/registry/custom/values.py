@@ -47,11 +47,11 @@ def _old_item_finder(schema: StructuralSchema, old: Any) -> Callable[[int, Any],
     if schema.list_type != "map" or not isinstance(old, list):
         return lambda _index, _member: ABSENT
     keys = schema.list_keys
-    old_by_key = {_key(member, keys): member for member in old if isinstance(member, dict)}
-    return lambda _index, member: old_by_key.get(_key(member, keys), ABSENT)
+    old_by_key = {list_map_key(member, keys): member for member in old if isinstance(member, dict)}
+    return lambda _index, member: old_by_key.get(list_map_key(member, keys), ABSENT)
 
 
-def _key(member: Any, keys: tuple[str, ...]) -> tuple[str, ...]:
+def list_map_key(member: Any, keys: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(repr(member.get(name)) for name in keys) if isinstance(member, dict) else ()
 
 

@@ -13,6 +13,7 @@ from typing import Final
 
 from aiohttp import WSCloseCode, web
 
+from control.api.rest.query import flag
 from control.api.rest.streams.connections import accept_websocket, requests_upgrade, while_open
 from control.duplex import BROKEN, Duplex, refusal
 from steersman.clock import parse_time
@@ -24,20 +25,15 @@ BASE64: Final = "base64.binary.k8s.io"
 PROTOCOLS: Final = ("binary.k8s.io", BASE64)  # of WebSockets
 
 
-def parse_flag(value: str | None) -> bool:
-    """Parse a boolean query parameter. It is false if it is absent, empty, "0" or "false"."""
-    return value is not None and value.lower() not in ("", "0", "false")
-
-
 def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsRequest:
     """Build a LogsRequest from query parameters. Raises ApiError 422 with every parameter that is wrong."""
     request = LogsRequest(
         namespace=namespace,
         pod=pod,
         container=query.get("container", ""),
-        follow=parse_flag(query.get("follow")),
-        previous=parse_flag(query.get("previous")),
-        timestamps=parse_flag(query.get("timestamps")),
+        follow=bool(flag(query, "follow")),
+        previous=bool(flag(query, "previous")),
+        timestamps=bool(flag(query, "timestamps")),
         since_time=query.get("sinceTime", ""),
         stream=query.get("stream", ""),
     )

@@ -9,8 +9,6 @@ Connections that the pod upgrades are relayed (`upgrade`).
 
 from __future__ import annotations
 
-import asyncio
-import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
@@ -137,11 +135,7 @@ class ProxySubresource:
         if (location := _with_slash(request, path)) is not None:
             return web.Response(status=301, headers={"Location": location})
         duplex = await self._dial(namespace, pod, port)
-        http_socket, pump_socket = socket.socketpair()
-        http_socket.setblocking(False)
-        pump_socket.setblocking(False)
         pump = Pump(duplex, head_only=request.method == "HEAD" and scheme == "http")
-        pumping = asyncio.create_task(pump.run(pump_socket))
         tls = _unchecked_tls() if scheme == "https" else None
         url = URL.build(
             scheme="http",
@@ -151,14 +145,16 @@ class ProxySubresource:
             query_string=request.rel_url.raw_query_string,
             encoded=True,
         )
-        connector = Connector(http_socket, tls)
         try:
-            async with aiohttp.ClientSession(
-                connector=connector,
-                auto_decompress=False,
-                timeout=aiohttp.ClientTimeout(),
-                skip_auto_headers=("User-Agent", "Content-Type", "Accept", "Accept-Encoding"),
-            ) as session:
+            async with (
+                pump.connected() as sock,
+                aiohttp.ClientSession(
+                    connector=Connector(sock, tls),
+                    auto_decompress=False,
+                    timeout=aiohttp.ClientTimeout(),
+                    skip_auto_headers=("User-Agent", "Content-Type", "Accept", "Accept-Encoding"),
+                ) as session,
+            ):
                 body = request.content if request.body_exists else None
                 async with session.request(
                     request.method, url, headers=_headers(request), data=body, allow_redirects=False
@@ -166,12 +162,6 @@ class ProxySubresource:
                     return await _relay_response(request, upstream, path)
         except aiohttp.ClientError as error:
             raise unavailable(f"error trying to reach service: {pump.problem or error}", retry_after=0) from None
-        finally:
-            pumping.cancel()
-            await asyncio.gather(pumping, return_exceptions=True)
-            http_socket.close()
-            pump_socket.close()
-            await duplex.close()
 
 
 def _with_slash(request: web.Request, path: str) -> str | None:

@@ -13,9 +13,10 @@ from aiohttp import web
 from control import registry
 from control.api.context import ApiContext
 from control.api.requestinfo import METHODS, Target, unknown_path
+from control.api.rest.query import flag
 from control.api.rest.streams.command import serve_command
 from control.api.rest.streams.connections import keepalive
-from control.api.rest.streams.log import log_request, parse_flag, serve_log
+from control.api.rest.streams.log import log_request, serve_log
 from control.api.rest.streams.node_proxy_subresource import page_start, require_page, serve_page
 from control.api.rest.streams.pod_proxy_subresource import ProxySubresource
 from control.api.rest.streams.portforward import serve_port_forward
@@ -183,7 +184,7 @@ class Streams:
 
 
 def _stream_flags(query: Mapping[str, str]) -> dict[str, bool]:
-    return {name: parse_flag(query.get(name)) for name in ("stdin", "stdout", "stderr", "tty")}
+    return {name: bool(flag(query, name)) for name in ("stdin", "stdout", "stderr", "tty")}
 
 
 def node_path(path: str) -> str:
