@@ -91,12 +91,12 @@ def secret_names(pod: Pod) -> set[str]:
 
 
 def claim_name(pod: str, volume: Volume) -> str:
-    """The claim that a volume of the pod of this name is; "" for other volumes."""
+    """Return the name of a volume's claim, or "" if it has none. `pod` is the pod's name."""
     if volume.persistent_volume_claim is not None:
         return str(volume.persistent_volume_claim.get("claimName", ""))
     return f"{pod}-{volume.name}" if volume.ephemeral is not None else ""
 
 
 def claim_names(pod: Pod) -> set[str]:
-    """The PersistentVolumeClaims that a pod names, those of its ephemeral volumes among them."""
+    """Return the names of the pod's claims, including those of its ephemeral volumes."""
     return {claim_name(pod.name, volume) for volume in pod.spec.volumes} - {""}

@@ -36,13 +36,13 @@ def restorable(objects: Sequence[Document], namespace: str) -> list[Document]:
     """The saved objects of a namespace that no controller recreates, in the order to create them."""
     own = [document for document in objects if document["metadata"].get("namespace") == namespace]
     with_selector = {d["metadata"]["name"] for d in own if core_kind(d) == "Service" and d["spec"].get("selector")}
-    wanted = [
+    selected = [
         document
         for document in own
         if not _is_transient(document)
         and not (core_kind(document) == "Endpoints" and document["metadata"]["name"] in with_selector)
     ]
-    by_uid = {document["metadata"]["uid"]: document for document in wanted}
+    by_uid = {document["metadata"]["uid"]: document for document in selected}
 
     def position(document: Document) -> tuple[int, int]:
         ancestors, generation = set[str](), {document["metadata"]["uid"]}
@@ -52,7 +52,7 @@ def restorable(objects: Sequence[Document], namespace: str) -> list[Document]:
             ancestors |= generation
         return ORDER.index(kind) if (kind := core_kind(document)) in ORDER else len(ORDER), -len(ancestors)
 
-    return sorted(wanted, key=position)
+    return sorted(selected, key=position)
 
 
 def display_name(document: Document) -> str:

@@ -22,7 +22,7 @@ def admit(request: Request, view: View) -> ApiError | None:
     if request.operation == CREATE and request.concerns("pods") and not request.subresource:
         limits = _limits(request, view)
         if limits:
-            _fill(request.subject, limits)
+            _set_defaults(request.subject, limits)
     return None
 
 
@@ -34,7 +34,7 @@ def validate(request: Request, view: View) -> ApiError | None:
     if not pods and not request.concerns("persistentvolumeclaims"):
         return None
     if pods and request.operation != CREATE and request.subresource != "resize":
-        return None  # the rest of a pod's resources never changes
+        return None  # only a resize changes a pod's resources
     messages = [why for limit in _limits(request, view) for why in _refusals(limit, request.subject, pods=pods)]
     if not messages:
         return None
@@ -43,10 +43,10 @@ def validate(request: Request, view: View) -> ApiError | None:
 
 
 def _limits(request: Request, view: View) -> list[Mapping[str, Any]]:
-    return [limit for one in view.objects("LimitRange", request.namespace) for limit in one["spec"].get("limits", ())]
+    return [limit for item in view.objects("LimitRange", request.namespace) for limit in item["spec"].get("limits", ())]
 
 
-def _fill(pod: dict[str, Any], limits: list[Mapping[str, Any]]) -> None:
+def _set_defaults(pod: dict[str, Any], limits: list[Mapping[str, Any]]) -> None:
     messages = []
     for kind in ("containers", "initContainers"):
         what = "container" if kind == "containers" else "init container"
@@ -74,20 +74,22 @@ def _refusals(limit: Mapping[str, Any], document: Mapping[str, Any], *, pods: bo
     if not pods:
         if kind == "PersistentVolumeClaim":
             requests = parsed(spec.get("resources", {}).get("requests", {}))
-            yield from _bounds(limit, kind, requests, {}, capped="request")
+            yield from _violations(limit, kind, requests, {}, capped="request")
         return
     if kind == "Container":
         for container in (*spec.get("containers", ()), *spec.get("initContainers", ())):
             resources = container.get("resources", {})
-            yield from _bounds(limit, kind, parsed(resources.get("requests", {})), parsed(resources.get("limits", {})))
+            yield from _violations(
+                limit, kind, parsed(resources.get("requests", {})), parsed(resources.get("limits", {}))
+            )
     elif kind == "Pod":
-        yield from _bounds(limit, kind, total_requests(from_spec(spec)), total_limits(from_spec(spec)))
+        yield from _violations(limit, kind, total_requests(from_spec(spec)), total_limits(from_spec(spec)))
 
 
-def _bounds(
+def _violations(
     limit: Mapping[str, Any], kind: str, requests: Amounts, limits: Amounts, capped: str = "limit"
 ) -> Iterator[str]:
-    """What is outside of min, max and ratio. `capped`: which of the two a maximum asks for."""
+    """Yield the violations of a limit's minimum, maximum and ratio. `capped` is the value that a maximum requires."""
     amounts = {"request": requests, "limit": limits}
     for rule, bound, must, exceeds in (("minimum", "min", "request", _below), ("maximum", "max", capped, _above)):
         for name, text in limit.get(bound, {}).items():

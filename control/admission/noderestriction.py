@@ -1,12 +1,14 @@
 """NodeRestriction admission: a node agent may modify only its own Node and the objects bound to it.
 
-The node authorizer let the request through by its resource; here its content is checked. An agent's own are: its Node
-(not the taints and labels that keep pods away from it), the status, removal and eviction of pods bound to it, mirror
-pods of static ones, its Lease and CSINode, tokens for pods bound to it, capacity and conditions of volume claims. So an
-attacker who takes over a node cannot attract sensitive pods there, or read more than its pods may.
+The node authorizer checks a request's resource, and this plug-in checks its content. An agent may:
 
-An agent is known by the name in its certificate. What it may write beyond this (events, reviews, its certificate requests) is
-for authorization alone. Source: Kubernetes' NodeRestriction (KEP-279), messages included.
+- update its Node, except for the taints and the protected labels;
+- update the status of its pods, delete and evict them, and request tokens for them;
+- write mirror pods, its Lease and its CSINode, and the capacity and conditions of claims.
+
+A compromised node therefore cannot attract sensitive pods, or read more than its pods may. Other writes, such as
+events,
+are left to authorization. Source: Kubernetes' NodeRestriction (KEP-279), including the messages.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from steersman_common.nodelabels import may_label
 from steersman_common.references import pod_references
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
-MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that shows a static one
+MIRROR: Final = "kubernetes.io/config.mirror"  # marks the API's copy of a static pod
 _PROJECTED: Final = {"serviceAccountToken": "service account tokens", "clusterTrustBundle": "clustertrustbundles"}
 _CLAIM_STATUS: Final = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
 
@@ -110,19 +112,18 @@ def _mirror_pod(request: Request, node: str, view: View) -> str | ApiError | Non
         return f"node {node} UID mismatch: expected {owner.get('uid')} got {present['metadata'].get('uid')}"
     if spec.get("serviceAccountName"):
         return f'node "{node}" can not create pods that reference a service account'
-    named = next(iter(_named(spec)), "")
+    named = next(iter(_referenced_resources(spec)), "")
     return f'node "{node}" can not create pods that reference {named}' if named else None
 
 
-def _named(spec: Mapping[str, Any]) -> Iterable[str]:
-    """The kinds of objects that a pod's spec names."""
+def _referenced_resources(spec: Mapping[str, Any]) -> Iterable[str]:
     yield from (reference.resource for reference in pod_references(spec, pod_name=""))
     for volume in spec.get("volumes", ()):
         for source in (volume.get("projected") or {}).get("sources") or ():
             yield from (_PROJECTED[field] for field in source if field in _PROJECTED)
 
 
-# --- what else is an agent's own ------------------------------------------------------------------------------------
+# --- other objects ---
 
 
 def _node(request: Request, node: str) -> str | None:

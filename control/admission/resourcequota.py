@@ -1,9 +1,8 @@
-"""ResourceQuota admission: computes an object's usage and checks it against the namespace's quotas.
+"""ResourceQuota admission: computes an object's usage and checks it against the namespace's quotas. Pure.
 
-Pure: the API (`control.api.writes.quota`) keeps each quota's `status.used` in the very transaction that writes what
-it counts, so that concurrent creations never use more than there is, and what is removed is given back at once. The
-value in `status.used` is therefore exact, not an estimate. Events are not counted. Source: Kubernetes' quota evaluators
-and their messages.
+`control.api.writes.quota` updates `status.used` in the same transaction as the counted object. The value is therefore
+exact: concurrent creations cannot exceed a quota, and a deletion frees it at once. Events are not counted.
+Source: Kubernetes' quota evaluators and their messages.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ Objects = Callable[[Resource, str], Sequence[Mapping[str, Any]]]  # of a kind, i
 LEGACY: Final = frozenset(
     ("configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", "resourcequotas", "secrets", "services")
 )
-# A quota of these is only fair when every container says how much it wants.
+# A quota on these resources requires every container to specify them.
 MUST_SPECIFY: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 ONE: Final = Decimal(1)
 DEVICE_CLASS_SUFFIX: Final = ".deviceclass.resource.k8s.io/devices"
@@ -44,7 +43,7 @@ def usage(resource: Resource, document: Mapping[str, Any]) -> Amounts:
         counted[resource.plural] = ONE
     match resource.qualified:
         case "pods":
-            if _is_over(document):
+            if _is_finished(document):
                 counted.pop("pods")
                 return counted
             counted |= _pod_usage(document["spec"])
@@ -57,7 +56,7 @@ def usage(resource: Resource, document: Mapping[str, Any]) -> Amounts:
     return counted
 
 
-def _is_over(pod: Mapping[str, Any]) -> bool:
+def _is_finished(pod: Mapping[str, Any]) -> bool:
     return pod.get("status", {}).get("phase") in FINISHED
 
 
@@ -169,7 +168,7 @@ def _crosses_namespaces(affinity: Mapping[str, Any]) -> bool:
     for kind in ("podAffinity", "podAntiAffinity"):
         terms = affinity.get(kind, {})
         requested = [
-            one.get("podAffinityTerm", {}) for one in terms.get("preferredDuringSchedulingIgnoredDuringExecution", ())
+            term.get("podAffinityTerm", {}) for term in terms.get("preferredDuringSchedulingIgnoredDuringExecution", ())
         ]
         for term in (*terms.get("requiredDuringSchedulingIgnoredDuringExecution", ()), *requested):
             if term.get("namespaces") or term.get("namespaceSelector") is not None:
@@ -181,7 +180,7 @@ def _crosses_namespaces(affinity: Mapping[str, Any]) -> bool:
 
 
 def counted(quota: Mapping[str, Any], resources: Iterable[Resource], objects: Objects) -> Document:
-    """The status of a quota, counted from what there is."""
+    """Compute a quota's status from the existing objects."""
     hard, namespace = quota["spec"].get("hard", {}), quota["metadata"]["namespace"]
     total: Amounts = dict.fromkeys(hard, Decimal(0))
     for resource in resources:
@@ -222,22 +221,24 @@ def charged(
     *,
     force: bool = False,
 ) -> Document | ApiError | None:
-    """The quota when an object changes from `before` to `after` (None: there is none): its new status, a refusal, or None.
+    """Charge a quota for an object's change. `before` is None for a creation, and `after` for a deletion.
 
-    Giving back and unchanged use are never refused, even over the bound; with `force` nothing is.
+    Return the updated quota, an error, or None if the usage is the same. Only an increase can exceed the quota, and
+    `force`
+    allows that too.
     """
     status = quota.get("status", {})
     hard, used = quota["spec"].get("hard", {}), status.get("used", {})
-    taken = _of(quota, resource, after, hard)
-    given = _of(quota, resource, before, hard)
-    names = sorted(name for name in {**taken, **given} if taken.get(name) != given.get(name))
+    new_usage = _usage_in_quota(quota, resource, after, hard)
+    old_usage = _usage_in_quota(quota, resource, before, hard)
+    names = sorted(name for name in {**new_usage, **old_usage} if new_usage.get(name) != old_usage.get(name))
     if after is not None and before is None and (why := _unspecified(quota, resource, after)):
         return _refused(resource, after, why)
     if not names:
         return None
-    delta = {name: taken.get(name, Decimal(0)) - given.get(name, Decimal(0)) for name in names}
-    held = {name: quantity.parse(used.get(name, "0")) for name in names}
-    over = [name for name in names if delta[name] > 0 and held[name] + delta[name] > quantity.parse(hard[name])]
+    delta = {name: new_usage.get(name, Decimal(0)) - old_usage.get(name, Decimal(0)) for name in names}
+    current = {name: quantity.parse(used.get(name, "0")) for name in names}
+    over = [name for name in names if delta[name] > 0 and current[name] + delta[name] > quantity.parse(hard[name])]
     if over and after is not None and not force:
         amounts = {
             "requested": {name: format_quantity(delta[name], hard[name]) for name in over},
@@ -248,12 +249,12 @@ def charged(
         return _refused(resource, after, f"exceeded quota: {quota['metadata']['name']}, {text}")
     new_used = {
         **used,
-        **{name: format_quantity(max(held[name] + delta[name], Decimal(0)), hard[name]) for name in names},
+        **{name: format_quantity(max(current[name] + delta[name], Decimal(0)), hard[name]) for name in names},
     }
     return {**quota, "status": {**status, "used": new_used}}
 
 
-def _of(
+def _usage_in_quota(
     quota: Mapping[str, Any], resource: Resource, document: Mapping[str, Any] | None, hard: Mapping[str, Any]
 ) -> Amounts:
     if document is None or not concerns(quota, resource, document):

@@ -18,20 +18,20 @@ from steersman_common.podresources import as_integers, reserved_requests
 _SCORE_DEFAULTS = {"cpu": "100m", "memory": "200Mi"}  # what a missing request counts as in scores, as in Kubernetes
 PODS = "pods"
 
-# What a required affinity of a placed pod weighs when another one is rated (Kubernetes' hardPodAffinityWeight).
+# The weight of a placed pod's required affinity when another pod is scored (Kubernetes' hardPodAffinityWeight).
 HARD_POD_AFFINITY_WEIGHT = 1
 
 
 @dataclass(frozen=True, slots=True)
 class ClaimName:
-    """A volume claim that a pod names, in its own namespace; `ephemeral`: it is made for the pod."""
+    """A claim in the pod's namespace. An ephemeral claim is created for the pod."""
 
     name: str
     ephemeral: bool = False
 
 
 HostPort = tuple[str, str, int]  # protocol, address ("0.0.0.0": any), port
-NO_PORTS: frozenset[HostPort] = frozenset()  # one for nearly all pods
+NO_PORTS: frozenset[HostPort] = frozenset()  # shared by all pods without host ports
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,14 +51,12 @@ class PodTerm:
     pods: PodSelection
 
 
-WeightedPodTerm = tuple[int, PodTerm]  # a weight, below zero to be far from such pods, and which pods
+WeightedPodTerm = tuple[int, PodTerm]  # the weight is negative for anti-affinity
 
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """A topology spread constraint. With `honors_affinity` and `honors_taints`, nodes that these keep the pod from
-    don't count.
-    """
+    """A topology spread constraint. The `honors_` flags exclude nodes that the pod's affinity or tolerations rule out."""
 
     topology_key: str
     max_skew: int
@@ -72,16 +70,14 @@ class PodInfo(msgspec.Struct, frozen=True, gc=False):
     """The fields of a pod that filters and scores read.
 
     Attributes:
-    requests: integer amounts by resource (millicores, bytes, units), "pods" always 1.
-    nonzero_cpu, nonzero_memory: the same with defaults for containers that request nothing, for scores.
-    signature: equal for pods that the same nodes' labels, taints and names suit.
-    affinity, anti_affinity: what is required of the pods around it.
-    preferred_pods: what is preferred of them.
-    weighted_terms: how it rates others once it is placed: what it prefers, and what it requires, which
-        counts HARD_POD_AFFINITY_WEIGHT.
-    preempts: whether pods of lower priority may have to go for it.
-    claims: the volume claims that it names.
-    owner: uid of the controlling owner, "" for a bare pod: spreading keeps its pods apart.
+        requests: integer amounts by resource (millicores, bytes, units). "pods" is always 1.
+        nonzero_cpu, nonzero_memory: the requests for scoring, with defaults for containers that have none.
+        signature: equal for pods with the same node name, node selector, node affinity and tolerations.
+        affinity, anti_affinity: the required pod affinity and anti-affinity terms.
+        preferred_pods: the preferred terms.
+        weighted_terms: the terms that score other pods once this pod is placed.
+        preempts: whether the pod may preempt pods of lower priority.
+        owner: the UID of the pod's controller, or "". Pods with the same owner are spread.
     """
 
     key: str
@@ -116,7 +112,7 @@ class PodInfo(msgspec.Struct, frozen=True, gc=False):
 
 
 def pod_info(pod: Pod) -> PodInfo:
-    """Work out what scheduling needs of a pod."""
+    """Compute a pod's scheduling requirements."""
     spec = pod.spec
     affinity = spec.affinity
     nodes = affinity.node_affinity if affinity is not None else None
@@ -127,7 +123,7 @@ def pod_info(pod: Pod) -> PodInfo:
     requests = pod_requests(pod)
     scored = as_integers(reserved_requests(pod, _SCORE_DEFAULTS))
     controller = pod.metadata.controller
-    sidecars = [one for one in spec.init_containers if one.restart_policy == "Always"]
+    sidecars = [container for container in spec.init_containers if container.restart_policy == "Always"]
     signature = msgspec.msgpack.encode(
         (spec.node_name, sorted(spec.node_selector.items()), nodes, spec.tolerations), order="deterministic"
     )
@@ -166,7 +162,7 @@ def pod_info(pod: Pod) -> PodInfo:
 
 @lru_cache(maxsize=256)
 def _shared(signature: bytes) -> bytes:
-    """One object for all the pods of a template."""
+    """Intern a signature, so that the pods of a template share it."""
     return signature
 
 
@@ -199,15 +195,15 @@ def claims_of(pod: Pod) -> tuple[ClaimName, ...]:
 def _spreads(pod: Pod, when_unsatisfiable: str) -> tuple[Spread, ...]:
     return tuple(
         Spread(
-            one.topology_key,
-            one.max_skew,
-            one.min_domains or 1,
-            PodSelection(_selector(one.label_selector), frozenset((pod.namespace,))),
-            honors_affinity=one.node_affinity_policy == "Honor",
-            honors_taints=one.node_taints_policy == "Honor",
+            constraint.topology_key,
+            constraint.max_skew,
+            constraint.min_domains or 1,
+            PodSelection(_selector(constraint.label_selector), frozenset((pod.namespace,))),
+            honors_affinity=constraint.node_affinity_policy == "Honor",
+            honors_taints=constraint.node_taints_policy == "Honor",
         )
-        for one in pod.spec.topology_spread_constraints
-        if one.when_unsatisfiable == when_unsatisfiable
+        for constraint in pod.spec.topology_spread_constraints
+        if constraint.when_unsatisfiable == when_unsatisfiable
     )
 
 
@@ -222,7 +218,7 @@ def _terms(affinity: Mapping[str, Any] | None, namespace: str) -> tuple[PodTerm,
 
 def _preferred(affinity: Mapping[str, Any] | None, namespace: str, sign: int) -> tuple[WeightedPodTerm, ...]:
     preferred = (affinity or {}).get("preferredDuringSchedulingIgnoredDuringExecution") or ()
-    return tuple((sign * one["weight"], _term(one["podAffinityTerm"], namespace)) for one in preferred)
+    return tuple((sign * term["weight"], _term(term["podAffinityTerm"], namespace)) for term in preferred)
 
 
 def _term(term: Mapping[str, Any], own_namespace: str) -> PodTerm:

@@ -135,7 +135,10 @@ def _pod_specs(state: Snapshot, namespace: str) -> Iterator[tuple[str, Document]
             for part in path:
                 spec = spec[part]
             claims = {claim["metadata"]["name"] for claim in workload["spec"].get("volumeClaimTemplates", ())}
-            yield key, {**spec, "volumes": [one for one in spec.get("volumes", ()) if one["name"] not in claims]}
+            yield (
+                key,
+                {**spec, "volumes": [volume for volume in spec.get("volumes", ()) if volume["name"] not in claims]},
+            )
     for key, pod in state.objects(PODS, namespace):
         owners = {owner["kind"] for owner in pod["metadata"].get("ownerReferences", ())}
         finished = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
@@ -176,7 +179,7 @@ def _stale_environments(before: Snapshot, after: Snapshot, namespace: str, may_r
             old, new = (state.get(need.prefix, namespace, need.name) for state in (before, after))
             if not need.in_environment or old is None or new is None or _lack(after, namespace, need):
                 continue
-            was, now = (_values(one).get(need.key) if need.key else _values(one) for one in (old, new))
+            was, now = (_values(version).get(need.key) if need.key else _values(version) for version in (old, new))
             if was != now and may_read(need.prefix, namespace, need.name):
                 name = f"{NOUNS[need.prefix]} {need.name}"
                 yield Harm(key, f"running containers keep the old values of {name} until they are restarted")
@@ -194,7 +197,7 @@ def _backends(state: Snapshot, namespace: str) -> Iterator[tuple[str, str, str, 
             if service := backend.get("service"):
                 yield key, namespace, service["name"], service["port"].get("number") or service["port"].get("name", "")
     for key, route in (entry for prefix in ROUTES for entry in state.objects(prefix, namespace)):
-        for backend in (one for rule in route["spec"].get("rules", ()) for one in rule.get("backendRefs", ())):
+        for backend in (ref for rule in route["spec"].get("rules", ()) for ref in rule.get("backendRefs", ())):
             if backend.get("kind", "Service") == "Service":
                 yield key, backend.get("namespace", namespace), backend["name"], backend.get("port", 0)
 
@@ -212,7 +215,9 @@ def _certificates(state: Snapshot, namespace: str) -> Iterator[tuple[str, str, s
 
 def _has_port(service: Document, port: int | str) -> bool:
     ports = service["spec"].get("ports", ())
-    return service["spec"].get("type") == "ExternalName" or any(port in (one["port"], one.get("name")) for one in ports)
+    return service["spec"].get("type") == "ExternalName" or any(
+        port in (entry["port"], entry.get("name")) for entry in ports
+    )
 
 
 def _lost_endpoints(before: Snapshot, after: Snapshot, namespace: str) -> Iterator[Harm]:
@@ -230,7 +235,7 @@ def _served(state: Snapshot, namespace: str) -> set[str]:
     return {
         endpoints["metadata"].get("labels", {}).get("kubernetes.io/service-name", "")
         for _, endpoints in state.objects("/discovery.k8s.io/endpointslices/", namespace)
-        if any(one.get("conditions", {}).get("ready", True) for one in endpoints.get("endpoints") or ())
+        if any(endpoint.get("conditions", {}).get("ready", True) for endpoint in endpoints.get("endpoints") or ())
     }
 
 
@@ -238,7 +243,7 @@ def _served(state: Snapshot, namespace: str) -> set[str]:
 
 
 def _lost_data(before: Snapshot, after: Snapshot, namespace: str) -> Iterator[Harm]:
-    """Claims that go, and whose volumes are deleted with them."""
+    """Yield the deleted claims whose volumes are deleted with them."""
     remaining = dict(after.objects(CLAIMS, namespace))
     for key, claim in before.objects(CLAIMS, namespace):
         volume = before.get(VOLUMES, "", claim["spec"].get("volumeName", ""))

@@ -1,9 +1,8 @@
-// What the page keeps of each object: a few fields, so that thousands of them are light. Whole objects are read when one is
-// opened.
+// Reduces each object to the few fields that lists show, to save memory. The whole object is read when it is opened.
 
 import { quantity } from './format.js'
 
-// How something is: 'ok', 'new' (on its way), 'warn', 'bad', or 'done' (ended well).
+// A level is 'ok', 'new' (in progress), 'warn', 'bad' or 'done' (succeeded).
 export const FAILING =
   /BackOff|^Err|Error|InvalidImageName|^Failed|Evicted|OOMKilled|ExitCode|Signal|Unschedulable|DeadlineExceeded/
 
@@ -16,11 +15,11 @@ function common(kind, { metadata }) {
     labels: metadata.labels || {},
     created: Date.parse(metadata.creationTimestamp),
     deleting: Boolean(metadata.deletionTimestamp),
-    owner: (metadata.ownerReferences || []).find((one) => one.controller),
+    owner: (metadata.ownerReferences || []).find((owner) => owner.controller),
   }
 }
 
-const condition = (object, type) => (object.status?.conditions || []).find((one) => one.type === type)
+const condition = (object, type) => (object.status?.conditions || []).find((entry) => entry.type === type)
 
 const selectorOf = (labels) =>
   Object.entries(labels || {})
@@ -62,7 +61,7 @@ export function pod(object) {
   const scheduled = condition(object, 'PodScheduled')
   const unscheduled = scheduled?.status === 'False' ? scheduled : {}
   const word = (summary.status === 'Pending' && unscheduled.reason) || summary.status
-  const found = {
+  const digest = {
     ...common('Pod', object),
     node: spec.nodeName || '',
     address: status.podIP || '',
@@ -72,7 +71,7 @@ export function pod(object) {
     ready,
     readyContainers: summary.ready,
     containers: summary.total,
-    containerNames: [...spec.containers, ...(spec.initContainers || [])].map((one) => one.name),
+    containerNames: [...spec.containers, ...(spec.initContainers || [])].map((container) => container.name),
     defaultContainer: defaultContainer(object),
     runs: Object.fromEntries(
       [...states, ...(status.initContainerStatuses || [])].map(({ name, containerID, state }) => [
@@ -82,12 +81,12 @@ export function pod(object) {
     ),
     uses: summary.uses,
     restarts: summary.restarts,
-    image: spec.containers.map((one) => one.image).join(', '),
+    image: spec.containers.map((container) => container.image).join(', '),
     asked: { cpu: 0, memory: 0, ...summary.requests },
     ended: status.phase === 'Succeeded' || status.phase === 'Failed',
   }
-  found.workload = workloadOf(found)
-  return found
+  digest.workload = workloadOf(digest)
+  return digest
 }
 
 function defaultContainer({ metadata, spec }) {
@@ -95,7 +94,7 @@ function defaultContainer({ metadata, spec }) {
   return (spec.containers.find(({ name }) => name === named) || spec.containers[0]).name
 }
 
-// What a pod belongs to, as people think of it: the Deployment, not its ReplicaSet.
+// The pod's top-level workload: the Deployment, not its ReplicaSet.
 function workloadOf({ owner, labels, namespace, name }) {
   if (!owner) return `Pod/${namespace}/${name}`
   const hash = labels['pod-template-hash']
@@ -107,7 +106,7 @@ function workloadOf({ owner, labels, namespace, name }) {
 export function node(object) {
   const { spec = {}, status = {} } = object
   const ready = condition(object, 'Ready')
-  const pressed = (status.conditions || []).filter((one) => one.type !== 'Ready' && one.status === 'True').map((one) => one.type)
+  const pressed = (status.conditions || []).filter((entry) => entry.type !== 'Ready' && entry.status === 'True').map((entry) => entry.type)
   const room = status.allocatable || status.capacity || {}
   const isReady = ready?.status === 'True'
   return {
@@ -119,7 +118,7 @@ export function node(object) {
     since: Date.parse(ready?.lastTransitionTime),
     level: !isReady ? 'bad' : pressed.length || spec.unschedulable ? 'warn' : 'ok',
     room: { cpu: quantity(room.cpu), memory: quantity(room.memory), pods: quantity(room.pods) },
-    address: (status.addresses || []).find((one) => one.type === 'InternalIP')?.address || '',
+    address: (status.addresses || []).find((entry) => entry.type === 'InternalIP')?.address || '',
     version: status.nodeInfo?.kubeletVersion || '',
   }
 }
@@ -130,14 +129,14 @@ export function service(object) {
     ...common('Service', object),
     type: spec.clusterIP === 'None' ? 'Headless' : spec.type,
     address: spec.clusterIP && spec.clusterIP !== 'None' ? spec.clusterIP : '',
-    outside: [...(status.loadBalancer?.ingress || []).map((one) => one.ip || one.hostname), ...(spec.externalIPs || [])],
+    outside: [...(status.loadBalancer?.ingress || []).map((entry) => entry.ip || entry.hostname), ...(spec.externalIPs || [])],
     externalName: spec.externalName || '',
-    ports: (spec.ports || []).map((one) => ({
-      name: one.name || '',
-      port: one.port,
-      target: one.targetPort ?? one.port,
-      nodePort: one.nodePort,
-      protocol: one.protocol,
+    ports: (spec.ports || []).map((port) => ({
+      name: port.name || '',
+      port: port.port,
+      target: port.targetPort ?? port.port,
+      nodePort: port.nodePort,
+      protocol: port.protocol,
     })),
     selector: spec.selector || null,
     selectorText: selectorOf(spec.selector),
@@ -148,21 +147,21 @@ export function endpointSlice(object) {
   return {
     ...common('EndpointSlice', object),
     service: object.metadata.labels?.['kubernetes.io/service-name'] || '',
-    ports: (object.ports || []).map((one) => one.port),
-    endpoints: (object.endpoints || []).map((one) => ({
-      address: one.addresses[0],
-      ready: one.conditions?.ready !== false,
-      pod: one.targetRef?.kind === 'Pod' ? one.targetRef.name : '',
-      node: one.nodeName || '',
+    ports: (object.ports || []).map((port) => port.port),
+    endpoints: (object.endpoints || []).map((endpoint) => ({
+      address: endpoint.addresses[0],
+      ready: endpoint.conditions?.ready !== false,
+      pod: endpoint.targetRef?.kind === 'Pod' ? endpoint.targetRef.name : '',
+      node: endpoint.nodeName || '',
     })),
   }
 }
 
 function controller(kind, object, desired, ready) {
   const failed = (object.status?.conditions || []).find(
-    (one) =>
-      (one.type === 'Progressing' && one.status === 'False') ||
-      ((one.type === 'ReplicaFailure' || one.type === 'Failed') && one.status === 'True'),
+    (entry) =>
+      (entry.type === 'Progressing' && entry.status === 'False') ||
+      ((entry.type === 'ReplicaFailure' || entry.type === 'Failed') && entry.status === 'True'),
   )
   const spec = object.spec.template?.spec || object.spec.jobTemplate?.spec.template.spec
   return {
@@ -172,7 +171,7 @@ function controller(kind, object, desired, ready) {
     message: failed?.message || '',
     reason: failed?.reason || '',
     uses: object.summary?.uses,
-    image: (spec?.containers || []).map((one) => one.image).join(', '),
+    image: (spec?.containers || []).map((container) => container.image).join(', '),
   }
 }
 
@@ -188,7 +187,7 @@ export const daemonSet = (object) =>
 export const job = (object) => ({
   ...controller('Job', object, object.spec.completions ?? 1, object.status?.succeeded || 0),
   ended: (object.status?.conditions || []).some(
-    (one) => (one.type === 'Complete' || one.type === 'Failed') && one.status === 'True',
+    (entry) => (entry.type === 'Complete' || entry.type === 'Failed') && entry.status === 'True',
   ),
 })
 
@@ -201,7 +200,7 @@ export const cronJob = (object) => ({
 
 export function ingress(object) {
   const { spec = {}, status = {} } = object
-  const secured = new Set((spec.tls || []).flatMap((one) => one.hosts || []))
+  const secured = new Set((spec.tls || []).flatMap((entry) => entry.hosts || []))
   const routes = []
   if (spec.defaultBackend?.service) routes.push({ service: spec.defaultBackend.service.name, url: 'http://*' })
   for (const { host, http } of spec.rules || []) {
@@ -217,7 +216,7 @@ export function ingress(object) {
     ...common('Ingress', object),
     routes,
     uses: (spec.tls || []).map(({ secretName }) => `Secret/${secretName}`),
-    outside: (status.loadBalancer?.ingress || []).map((one) => one.ip || one.hostname),
+    outside: (status.loadBalancer?.ingress || []).map((entry) => entry.ip || entry.hostname),
   }
 }
 

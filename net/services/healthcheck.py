@@ -33,12 +33,12 @@ def check_of(service: Service | None, slices: Collection[EndpointSlice], node_na
     if service is None or not service.spec.health_check_node_port:
         return None
     endpoints = (endpoint for piece in slices for endpoint in piece.endpoints if endpoint.node_name == node_name)
-    ready = {one.addresses for one in endpoints if one.conditions.ready is not False}
+    ready = {endpoint.addresses for endpoint in endpoints if endpoint.conditions.ready is not False}
     return HealthCheck(service.spec.health_check_node_port, len(ready))
 
 
 class HealthChecks:
-    """The ports that are listened on, by Service."""
+    """Serves the health check port of each Service."""
 
     def __init__(self) -> None:
         self._checks: Mapping[str, HealthCheck] = {}

@@ -32,13 +32,13 @@ def _container_limits(pod: Pod) -> dict[str, str | int]:
 
 
 def _limit(volume: Volume) -> int:
-    """Of an emptyDir on the disk; one in memory is bounded by its file system. 0: there is none."""
+    """Return the size limit of an emptyDir on disk, or 0. An emptyDir in memory is limited by its file system."""
     empty = volume.empty_dir
     return quantity.units(empty.size_limit or 0) if empty is not None and empty.medium != "Memory" else 0
 
 
 def exceeded(pod: Pod, containers: Mapping[str, int], volumes: Mapping[str, int]) -> str:
-    """Which limit a pod is over; "" when it keeps to all. Usage in bytes by name, of volumes only those on the disk."""
+    """Return the eviction message if a limit is exceeded, or "". The mappings hold disk usage in bytes, by name."""
     for volume in pod.spec.volumes:
         if 0 < _limit(volume) < volumes.get(volume.name, 0):
             assert volume.empty_dir is not None
@@ -56,7 +56,7 @@ def exceeded(pod: Pod, containers: Mapping[str, int], volumes: Mapping[str, int]
 
 
 async def excess(host: PodHost, pod: Pod) -> str:
-    """Measure a pod, and say which limit it is over. What cannot be measured at the moment counts as zero."""
+    """Measure a pod's disk usage and return the result of `exceeded`. Layers that cannot be measured count as zero."""
     layers = {}
     if _container_limits(pod):
         for container in await host.runtime.containers():
@@ -69,7 +69,7 @@ async def excess(host: PodHost, pod: Pod) -> str:
 
 
 def _measure(host: PodHost, pod: Pod, layers: Mapping[str, int]) -> str:
-    """In a thread: it walks every directory."""
+    """Walk the pod's volumes and logs. This blocks, so run it in a thread."""
     volumes = {
         volume.name: tree_size(host.volumes.path(pod, volume))[0]
         for volume in pod.spec.volumes

@@ -31,12 +31,12 @@ def effective_limit(container: Container, resource: str) -> Decimal:
 
 
 def effective_request(container: Container, resource: str) -> Decimal:
-    """What is requested; a limit without a request is a request of as much (Kubernetes' default)."""
+    """Return a container's request, which defaults to its limit."""
     return quantity.parse(requests_of(container).get(resource, 0))
 
 
 def resources(pod: Pod, container: Container, node_memory: int) -> Resources:
-    """What the runtime enforces for a container on a node with `node_memory` bytes."""
+    """Return a container's cgroup settings and OOM score on a node with `node_memory` bytes."""
     pod_level = parsed(limits_of(pod.spec))  # applies to containers without a limit of their own
     limit = effective_limit(container, "cpu") or pod_level.get("cpu", 0)
     memory = int(effective_limit(container, "memory") or pod_level.get("memory", 0))
@@ -56,16 +56,16 @@ def pod_resources(pod: Pod) -> Resources:
     )
 
 
-def larger(one: Resources, other: Resources) -> Resources:
+def larger(left: Resources, right: Resources) -> Resources:
     """The smallest limits that cover both."""
 
     def most(first: int | None, second: int | None) -> int | None:
         return max(first, second) if first is not None and second is not None else None  # None: no bound
 
     return Resources(
-        cpu_request=max(one.cpu_request or 0, other.cpu_request or 0),
-        cpu_limit=most(one.cpu_limit, other.cpu_limit),
-        memory_limit=most(one.memory_limit, other.memory_limit),
+        cpu_request=max(left.cpu_request or 0, right.cpu_request or 0),
+        cpu_limit=most(left.cpu_limit, right.cpu_limit),
+        memory_limit=most(left.memory_limit, right.memory_limit),
     )
 
 
@@ -107,7 +107,8 @@ def _oom_score_adj(pod: Pod, container: Container, node_memory: int) -> int:
     if qos == BEST_EFFORT:
         return 1000
     request = effective_request(container, "memory")
-    if any(sidecar.name == container.name for sidecar in sidecars(pod)):  # never the first of its pod to be killed
+    # ranks no worse than the smallest regular container
+    if any(sidecar.name == container.name for sidecar in sidecars(pod)):
         request = max(request, min(effective_request(regular, "memory") for regular in pod.spec.containers))
     if pod_level := parsed(pod.spec.resources.requests).get("memory"):
         unassigned = max(pod_level - sum_containers(pod, requests_of).get("memory", 0), Decimal(0))

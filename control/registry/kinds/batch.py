@@ -1,7 +1,7 @@
 """The group batch/v1: Job and CronJob.
 
-A Job's pods carry its uid as a label, which its selector asks for; both are made here, when the Job is created, unless it
-selects by itself (manualSelector). Source: Kubernetes' batch defaulting and validation.
+A new Job gets a selector and pod labels based on its uid, unless it sets manualSelector.
+Source: Kubernetes' batch defaulting and validation.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from steersman_common.durations import human_duration
 from steersman_common.savedobjects import FINISHED_STATUS
 
 PREFIX: Final = "batch.kubernetes.io/"
-BACKOFF: Final = 6  # failed pods after which a Job fails, by default
-BACKOFF_PER_INDEX: Final = (1 << 31) - 1  # the same, of a Job that counts failures for each index
+DEFAULT_BACKOFF_LIMIT: Final = 6  # pod failures that a Job tolerates
+UNLIMITED_BACKOFF: Final = (1 << 31) - 1  # the default backoffLimit if backoffLimitPerIndex is set
 INDEXED_PARALLELISM_MAX: Final = 100_000
 RULES_MAX: Final = 20  # of a failure or success policy
 EXIT_CODES_MAX: Final = 255
@@ -52,7 +52,7 @@ def _default_job(document: Document) -> None:
     if "completions" not in spec and "parallelism" not in spec:
         spec["completions"] = 1
     spec.setdefault("parallelism", 1)
-    spec.setdefault("backoffLimit", BACKOFF_PER_INDEX if "backoffLimitPerIndex" in spec else BACKOFF)
+    spec.setdefault("backoffLimit", UNLIMITED_BACKOFF if "backoffLimitPerIndex" in spec else DEFAULT_BACKOFF_LIMIT)
     if not spec.get("completionMode"):
         spec["completionMode"] = "NonIndexed"
     spec.setdefault("suspend", False)
@@ -65,10 +65,10 @@ def _default_job(document: Document) -> None:
             condition.setdefault("status", "True")
     template = spec.setdefault("template", {})
     default_template(template)
-    _take_labels(document)
+    _inherit_template_labels(document)
 
 
-def _take_labels(document: Document) -> None:
+def _inherit_template_labels(document: Document) -> None:
     """A Job without labels gets its template's, including those that are added when it is created."""
     labels = document["spec"]["template"]["metadata"].get("labels")
     if labels and not document["metadata"].get("labels"):
@@ -124,11 +124,11 @@ def _prepare_job(document: Document) -> None:
     if spec.get("manualSelector"):
         return
     labels = spec["template"]["metadata"].setdefault("labels", {})
-    for key, value in _made_labels(meta).items():
+    for key, value in _generated_labels(meta).items():
         labels.setdefault(key, value)
     selector = spec.setdefault("selector", {}).setdefault("matchLabels", {})
     selector.setdefault(f"{PREFIX}controller-uid", meta["uid"])
-    _take_labels(document)
+    _inherit_template_labels(document)
 
 
 def _validate_job(document: Document, errors: ErrorList) -> None:
@@ -137,33 +137,33 @@ def _validate_job(document: Document, errors: ErrorList) -> None:
     selector, labels = spec.get("selector"), spec["template"]["metadata"].get("labels", {})
     if selector is None:
         errors.required("spec.selector")
-    before = len(errors.causes)
+    error_count = len(errors.causes)
     if selector is not None:
         validate_selector(selector, "spec.selector", errors)
-    valid = len(errors.causes) == before
+    valid = len(errors.causes) == error_count
     if valid and not parsed(selector).matches(labels):
         errors.invalid("spec.template.metadata.labels", labels, "`selector` does not match template `labels`")
     if selector is None or spec.get("manualSelector"):
         return
-    made = _made_labels(meta)
-    for key, value in made.items():
-        where = keyed("spec.template.metadata.labels", key)
+    generated = _generated_labels(meta)
+    for key, value in generated.items():
+        label_path = keyed("spec.template.metadata.labels", key)
         if key not in labels:
-            errors.required(where, f"must be '{value}'")
+            errors.required(label_path, f"must be '{value}'")
         elif labels[key] != value:
-            errors.invalid(where, labels, f"must be '{value}'")
-    if valid and not parsed(selector).matches(made):
+            errors.invalid(label_path, labels, f"must be '{value}'")
+    if valid and not parsed(selector).matches(generated):
         errors.invalid("spec.selector", selector, "`selector` not auto-generated")
 
 
-def _made_labels(meta: Mapping[str, Any]) -> dict[str, str]:
-    """The labels by which a Job's pods are found, each under its old and its new name."""
-    named = {"controller-uid": meta.get("uid", ""), "job-name": meta.get("name", "")}
-    return named | {f"{PREFIX}{key}": value for key, value in named.items()}
+def _generated_labels(meta: Mapping[str, Any]) -> dict[str, str]:
+    """Return the labels that identify a Job's pods, under both their legacy and their prefixed keys."""
+    legacy = {"controller-uid": meta.get("uid", ""), "job-name": meta.get("name", "")}
+    return legacy | {f"{PREFIX}{key}": value for key, value in legacy.items()}
 
 
 def _validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """The rules for the spec of a Job, and of a CronJob's Job template."""
+    """Validate the spec of a Job, or of a CronJob's Job template."""
     for name in _COUNTS:
         errors.at_least(f"{path}.{name}", spec.get(name), 0)
     if spec.get("managedBy"):
@@ -220,39 +220,41 @@ def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors
         supported = ("Failed",) if failure is not None else ("Failed", "TerminatingOrFailed")
         errors.one_of(f"{path}.podReplacementPolicy", replacement, supported)
     if failure is not None:
-        rules, where = failure.get("rules", ()), f"{path}.podFailurePolicy.rules"
+        rules, rules_path = failure.get("rules", ()), f"{path}.podFailurePolicy.rules"
         if len(rules) > RULES_MAX:
-            errors.too_many(where, len(rules), RULES_MAX)
+            errors.too_many(rules_path, len(rules), RULES_MAX)
         names = {
             c.get("name") for kind in ("containers", "initContainers") for c in spec["template"]["spec"].get(kind, ())
         }
         for index, rule in enumerate(rules):
-            _validate_failure_rule(rule, "backoffLimitPerIndex" in spec, names, at(where, index), errors)
+            _validate_failure_rule(rule, "backoffLimitPerIndex" in spec, names, at(rules_path, index), errors)
     success = spec.get("successPolicy")
     if success is None:
         return
     if not indexed:
         errors.invalid(f"{path}.successPolicy", success, "requires indexed completion mode")
         return
-    rules, where = success.get("rules", ()), f"{path}.successPolicy.rules"
+    rules, rules_path = success.get("rules", ()), f"{path}.successPolicy.rules"
     if not rules:
-        errors.required(where, "at least one rules must be specified when the successPolicy is specified")
+        errors.required(rules_path, "at least one rules must be specified when the successPolicy is specified")
     if len(rules) > RULES_MAX:
-        errors.too_many(where, len(rules), RULES_MAX)
+        errors.too_many(rules_path, len(rules), RULES_MAX)
     for index, rule in enumerate(rules):
         if "succeededCount" not in rule and "succeededIndexes" not in rule:
-            errors.required(at(where, index), "at least one of succeededCount or succeededIndexes must be specified")
-        errors.at_least(f"{at(where, index)}.succeededCount", rule.get("succeededCount"), 1)
+            errors.required(
+                at(rules_path, index), "at least one of succeededCount or succeededIndexes must be specified"
+            )
+        errors.at_least(f"{at(rules_path, index)}.succeededCount", rule.get("succeededCount"), 1)
         if "succeededIndexes" in rule:
             errors.format(
-                f"{at(where, index)}.succeededIndexes",
+                f"{at(rules_path, index)}.succeededIndexes",
                 rule["succeededIndexes"],
                 _indexes_problem(rule["succeededIndexes"], spec.get("completions", 0)),
             )
 
 
 def _indexes_problem(text: str, completions: int) -> str | None:
-    """Why a string is not a valid set of indexes ("0,2-4"): they must increase, and be below the completions."""
+    """Return why an index list such as "0,2-4" is invalid, or None. Indexes must increase and be below `completions`."""
     last = -1
     for part in text.split(","):
         first, dash, end = part.partition("-")
@@ -282,29 +284,31 @@ def _validate_failure_rule(
     if codes is None and not conditions:
         errors.invalid(path, "", "specifying one of OnExitCodes and OnPodConditions is required")
     for index, condition in enumerate(conditions):
-        where = at(f"{path}.onPodConditions", index)
-        errors.format(f"{where}.type", condition.get("type", ""), formats.qualified_name(condition.get("type", "")))
-        errors.one_of(f"{where}.status", condition.get("status"), ("False", "True", "Unknown"))
+        condition_path = at(f"{path}.onPodConditions", index)
+        errors.format(
+            f"{condition_path}.type", condition.get("type", ""), formats.qualified_name(condition.get("type", ""))
+        )
+        errors.one_of(f"{condition_path}.status", condition.get("status"), ("False", "True", "Unknown"))
     if codes is None:
         return
-    where, values = f"{path}.onExitCodes", codes.get("values", [])
+    codes_path, values = f"{path}.onExitCodes", codes.get("values", [])
     operator = codes.get("operator", "")
     if not operator:
-        errors.required(f"{where}.operator", "valid values: In, NotIn")
+        errors.required(f"{codes_path}.operator", "valid values: In, NotIn")
     else:
-        errors.one_of(f"{where}.operator", operator, ("In", "NotIn"))
+        errors.one_of(f"{codes_path}.operator", operator, ("In", "NotIn"))
     if codes.get("containerName") and codes["containerName"] not in names:
-        errors.invalid(f"{where}.containerName", codes["containerName"], "must be one of the container names")
+        errors.invalid(f"{codes_path}.containerName", codes["containerName"], "must be one of the container names")
     if not values:
-        errors.invalid(f"{where}.values", values, "at least one value is required")
+        errors.invalid(f"{codes_path}.values", values, "at least one value is required")
     elif len(values) > EXIT_CODES_MAX:
-        errors.too_many(f"{where}.values", len(values), EXIT_CODES_MAX)
+        errors.too_many(f"{codes_path}.values", len(values), EXIT_CODES_MAX)
     if operator == "In" and 0 in values:
-        errors.invalid(at(f"{where}.values", values.index(0)), 0, "must not be 0 for the In operator")
+        errors.invalid(at(f"{codes_path}.values", values.index(0)), 0, "must not be 0 for the In operator")
     if len(set(values)) < len(values):
-        errors.duplicate(f"{where}.values", values)
+        errors.duplicate(f"{codes_path}.values", values)
     elif values != sorted(values):
-        errors.invalid(f"{where}.values", values, "must be ordered")
+        errors.invalid(f"{codes_path}.values", values, "must be ordered")
 
 
 def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> None:
@@ -317,16 +321,18 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
     names = ["selector", "completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"]
     for name in (*names, *(() if elastic else ("completions",))):
         errors.immutable(f"spec.{name}", after.get(name), before.get(name))
-    requested, given = copy({"t": after["template"]})["t"], before["template"]
-    if _is_suspended(old):  # its next pods may be placed and sized otherwise
+    new_template, old_template = copy({"t": after["template"]})["t"], before["template"]
+    if _is_suspended(old):  # scheduling fields, metadata and resources may change while suspended
         for name in ("affinity", "nodeSelector", "tolerations", "schedulingGates"):
-            _as_before(requested["spec"], given["spec"], name)
+            _copy_field(new_template["spec"], old_template["spec"], name)
         for name in ("labels", "annotations"):
-            _as_before(requested["metadata"], given["metadata"], name)
+            _copy_field(new_template["metadata"], old_template["metadata"], name)
         for kind in ("containers", "initContainers"):
-            for ours, theirs in zip(requested["spec"].get(kind, ()), given["spec"].get(kind, ()), strict=False):
-                _as_before(ours, theirs, "resources")
-    errors.immutable("spec.template", requested, given)
+            for new_container, old_container in zip(
+                new_template["spec"].get(kind, ()), old_template["spec"].get(kind, ()), strict=False
+            ):
+                _copy_field(new_container, old_container, "resources")
+    errors.immutable("spec.template", new_template, old_template)
 
 
 def _is_suspended(job: Document) -> bool:
@@ -337,43 +343,45 @@ def _is_suspended(job: Document) -> bool:
 
 
 def _true_conditions(status: Mapping[str, Any]) -> set[str]:
-    return {one.get("type") for one in status.get("conditions", ()) if one.get("status") == "True"}
+    return {condition.get("type") for condition in status.get("conditions", ()) if condition.get("status") == "True"}
 
 
-def _as_before(to: Document, source: Mapping[str, Any], name: str) -> None:
+def _copy_field(target: Document, source: Mapping[str, Any], name: str) -> None:
     if name in source:
-        to[name] = source[name]
+        target[name] = source[name]
     else:
-        to.pop(name, None)
+        target.pop(name, None)
 
 
 def _validate_job_status(new: Document, old: Document, errors: ErrorList) -> None:
     status, before = new.get("status", {}), old.get("status", {})
     for name in ("active", "succeeded", "failed", "ready", "terminating"):
         errors.at_least(f"status.{name}", status.get(name), 0)
-    held = _true_conditions(status)
-    if {"Complete", "Failed"} <= held:
-        errors.invalid("status.conditions", sorted(held), "cannot set Complete=True and Failed=True conditions")
-    if "completionTime" in status and "Complete" not in held:
+    conditions = _true_conditions(status)
+    if {"Complete", "Failed"} <= conditions:
+        errors.invalid("status.conditions", sorted(conditions), "cannot set Complete=True and Failed=True conditions")
+    if "completionTime" in status and "Complete" not in conditions:
         errors.invalid(
             "status.completionTime",
             status["completionTime"],
             "cannot set completionTime when there is no Complete=True condition",
         )
     for kind in ("Complete", "Failed"):
-        if kind in {c.get("type") for c in before.get("conditions", ()) if c.get("status") == "True"} - held:
-            errors.invalid("status.conditions", sorted(held), f"cannot disable the terminal {kind}=True condition")
+        if kind in {c.get("type") for c in before.get("conditions", ()) if c.get("status") == "True"} - conditions:
+            errors.invalid(
+                "status.conditions", sorted(conditions), f"cannot disable the terminal {kind}=True condition"
+            )
 
 
 def _job_status(document: Mapping[str, Any]) -> str:
-    held = _true_conditions(document.get("status", {}))
+    conditions = _true_conditions(document.get("status", {}))
     for name in ("Complete", "Failed"):
-        if name in held:
+        if name in conditions:
             return name
     if document["metadata"].get("deletionTimestamp"):
         return "Terminating"
     for name in ("Suspended", "FailureTarget", "SuccessCriteriaMet"):
-        if name in held:
+        if name in conditions:
             return name
     return "Running"
 
@@ -386,47 +394,47 @@ def _job_row(document: Document, now: dt.datetime) -> list[Any]:
     else:
         parallelism = spec.get("parallelism", 0)
         completions = f"{done}/1 of {parallelism}" if parallelism > 1 else f"{done}/1"
-    took = ""
+    duration = ""
     if status.get("startTime"):
         began = parse_time(status["startTime"])
         ended = parse_time(status["completionTime"]) if status.get("completionTime") else now
-        took = human_duration((ended - began).total_seconds())
+        duration = human_duration((ended - began).total_seconds())
     return [
         document["metadata"]["name"],
         _job_status(document),
         completions,
-        took,
+        duration,
         created(document, now),
         *template_cells(spec),
     ]
 
 
 MANY_COMPLETIONS: Final = 100_000
-MANY_AT_ONCE: Final = 10_000
+HIGH_PARALLELISM: Final = 10_000
 TOO_MANY_INDEXES: Final = (
     "In Indexed Jobs with a number of completions higher than 10^5 and a parallelism higher than 10^4, "
     "Kubernetes might not be able to track completedIndexes when a big number of indexes fail"
 )
 
 
-def _warn_of_job(document: Document, old: Document | None) -> list[str]:
-    return [*_indexes(document["spec"], "spec"), *of_template("spec", "template")(document, old)]
+def _job_warnings(document: Document, old: Document | None) -> list[str]:
+    return [*_index_warnings(document["spec"], "spec"), *of_template("spec", "template")(document, old)]
 
 
-def _warn_of_cron_job(document: Document, old: Document | None) -> list[str]:
+def _cron_job_warnings(document: Document, old: Document | None) -> list[str]:
     spec = document["spec"]
-    found = [*_indexes(spec["jobTemplate"]["spec"], "spec.jobTemplate.spec")]
-    found += of_template("spec", "jobTemplate", "spec", "template")(document, old)
-    if old is not None and "TZ" in spec["schedule"]:  # a new one is refused
-        found.append(
+    warnings = [*_index_warnings(spec["jobTemplate"]["spec"], "spec.jobTemplate.spec")]
+    warnings += of_template("spec", "jobTemplate", "spec", "template")(document, old)
+    if old is not None and "TZ" in spec["schedule"]:  # on create, this is a validation error
+        warnings.append(
             "cannot use TZ or CRON_TZ in spec.schedule, use timeZone instead, see "
             "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
         )
-    return found
+    return warnings
 
 
-def _indexes(spec: Mapping[str, Any], path: str) -> Iterator[str]:
-    many = spec.get("completions", 0) > MANY_COMPLETIONS and spec.get("parallelism", 0) > MANY_AT_ONCE
+def _index_warnings(spec: Mapping[str, Any], path: str) -> Iterator[str]:
+    many = spec.get("completions", 0) > MANY_COMPLETIONS and spec.get("parallelism", 0) > HIGH_PARALLELISM
     if spec.get("completionMode") == "Indexed" and many:
         yield f"{path}: {TOO_MANY_INDEXES}"
 
@@ -442,7 +450,7 @@ JOBS = Resource(
     default=_default_job,
     prepare_for_create=_prepare_job,
     validate=_validate_job,
-    warn=_warn_of_job,
+    warn=_job_warnings,
     validate_update=_validate_job_update,
     validate_status=_validate_job_status,
     columns=(
@@ -499,16 +507,16 @@ def _validate_cron_job(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_schedule(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    line = spec.get("schedule", "")
-    if not line:
+    schedule = spec.get("schedule", "")
+    if not schedule:
         errors.required("spec.schedule")
-    elif "TZ=" in line:
-        errors.invalid("spec.schedule", line, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
+    elif "TZ=" in schedule:
+        errors.invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
     else:
         try:
-            cron.parse(line)
+            cron.parse(schedule)
         except ValueError as error:
-            errors.invalid("spec.schedule", line, str(error))
+            errors.invalid("spec.schedule", schedule, str(error))
     zone = spec.get("timeZone")
     if zone is not None:
         if not zone:
@@ -544,7 +552,7 @@ CRON_JOBS = Resource(
     default=_default_cron_job,
     record_change=_record_schedule_change,
     validate=_validate_cron_job,
-    warn=_warn_of_cron_job,
+    warn=_cron_job_warnings,
     columns=(
         NAME,
         Column("Schedule", description="The schedule in cron format"),

@@ -43,7 +43,7 @@ from steersman_cli.commands.insight.localpeer import peer_uid
 from steersman_common.httpserver import Head, Response, read_head
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
-DASHBOARD_PATH: Final = "/ui/"  # its files say nothing of the cluster: they need no key
+DASHBOARD_PATH: Final = "/ui/"  # its static files hold no cluster data, so they need no key
 _FILE: Final = re.compile(rf"{DASHBOARD_PATH}(?!api/)((?:[\w-]+/)*[\w-][\w.-]*)?")  # no dot segments and no escapes
 SESSION: Final = "/ui/session"  # POST with the code: returns the key
 CALLS: Final = "/ui/local/"  # POST: see `DashboardCalls`
@@ -88,7 +88,7 @@ class RequestHead(Head):
 
     @property
     def key(self) -> str:
-        """The token that it carries; "": none."""
+        """The request's bearer token, or ""."""
         scheme, _, token = self.get("authorization").partition(" ")
         if scheme.lower() == "bearer":
             return token.strip()
@@ -186,7 +186,7 @@ class DashboardServer:
                 head = RequestHead(*await read_head(reader))
             await self._answer(head, reader, writer)
         except (TimeoutError, EOFError, asyncio.LimitOverrunError, ConnectionError):
-            pass  # it is gone, or not a client of ours
+            pass  # the client disconnected or timed out
         except ValueError:
             writer.write(_refusal(400, "malformed request"))
         except asyncio.CancelledError:  # asyncio would report it as a failure
@@ -214,7 +214,7 @@ class DashboardServer:
             writer.write(await _call(self._calls, head, reader))
             await writer.drain()
         elif head.method in ("GET", "HEAD") and (is_read(head.path) or self._allows_terminal(head)):
-            await self._pass_on(head, reader, writer)
+            await self._forward(head, reader, writer)
         elif self._read_only:
             writer.write(_refusal(403, "the dashboard is read-only"))
         else:
@@ -234,7 +234,7 @@ class DashboardServer:
             200, {"key": self._key, **self._about, "local": bool(self._calls), "canAct": not self._read_only}
         )
 
-    async def _pass_on(self, head: RequestHead, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _forward(self, head: RequestHead, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         upgrades = head.get("upgrade").lower() == "websocket"
         lines = [f"{head.method} {head.target} HTTP/1.1", f"Host: {self._server}"]
         lines += ["Connection: Upgrade", "Upgrade: websocket"] if upgrades else ["Connection: close"]
@@ -248,29 +248,31 @@ class DashboardServer:
             return
         try:
             async with asyncio.timeout(CONNECT_S):
-                answers, asks = await asyncio.open_connection(self._host, self._port, ssl=self._tls, limit=CHUNK)
+                from_member, to_member = await asyncio.open_connection(
+                    self._host, self._port, ssl=self._tls, limit=CHUNK
+                )
         except (OSError, TimeoutError) as error:
             writer.write(_refusal(502, f"cannot connect to {self._server}: {error or 'timed out'}"))
             return
         try:
-            asks.write("\r\n".join((*lines, "", "")).encode("latin-1"))
+            to_member.write("\r\n".join((*lines, "", "")).encode("latin-1"))
             if upgrades:
                 async with asyncio.timeout(CONNECT_S):
-                    response = await answers.readuntil(b"\r\n\r\n")
+                    response = await from_member.readuntil(b"\r\n\r\n")
                 if not response.startswith(b"HTTP/1.1 101 "):
-                    writer.write(await _refused_upgrade(response, answers))
+                    writer.write(await _refused_upgrade(response, from_member))
                     return
                 writer.write(response)
-            from_client = _relay(reader, asks) if upgrades else _discard(reader)
-            ways = [asyncio.ensure_future(from_client), asyncio.ensure_future(_relay(answers, writer))]
+            from_client = _relay(reader, to_member) if upgrades else _discard(reader)
+            relays = [asyncio.ensure_future(from_client), asyncio.ensure_future(_relay(from_member, writer))]
             try:
-                await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(relays, return_when=asyncio.FIRST_COMPLETED)
             finally:
-                for way in ways:
-                    way.cancel()
-                await asyncio.gather(*ways, return_exceptions=True)
+                for relay in relays:
+                    relay.cancel()
+                await asyncio.gather(*relays, return_exceptions=True)
         finally:
-            asks.transport.abort()
+            to_member.transport.abort()
 
 
 async def _is_own_account(writer: asyncio.StreamWriter) -> bool:
@@ -297,13 +299,15 @@ async def _call(calls: DashboardCalls, head: RequestHead, reader: asyncio.Stream
         return _refusal(502, str(error))
 
 
-async def _refused_upgrade(head: bytes, answers: asyncio.StreamReader) -> bytes:
+async def _refused_upgrade(head: bytes, from_member: asyncio.StreamReader) -> bytes:
     """The member's response to a WebSocket that it did not accept. It keeps the connection open, but the proxy does not."""
     status, *lines = head.removesuffix(b"\r\n\r\n").split(b"\r\n")
     headers = {name.lower(): value for name, _, value in (line.partition(b":") for line in lines)}
-    body = await answers.readexactly(int(headers.get(b"content-length", 0)))
-    kept = [name + b":" + value for name, value in headers.items() if name not in (b"connection", b"transfer-encoding")]
-    return b"\r\n".join([status, *kept, b"Connection: close", b"", body])
+    body = await from_member.readexactly(int(headers.get(b"content-length", 0)))
+    forwarded = [
+        name + b":" + value for name, value in headers.items() if name not in (b"connection", b"transfer-encoding")
+    ]
+    return b"\r\n".join([status, *forwarded, b"Connection: close", b"", body])
 
 
 async def _discard(source: asyncio.StreamReader) -> None:
@@ -314,7 +318,7 @@ async def _discard(source: asyncio.StreamReader) -> None:
 
 
 async def _relay(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-    """Pass on what comes until one side is gone."""
+    """Copy bytes until either side disconnects."""
     try:
         while data := await source.read(CHUNK):
             target.write(data)

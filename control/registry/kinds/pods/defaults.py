@@ -80,19 +80,20 @@ def default_pod(document: Dict) -> None:
 
 
 def _default_requests(spec: Dict) -> None:
-    """Let a pod that is limited as a whole request what its containers do together, else as much as the limit (KEP-2837)."""
-    whole = spec["resources"]
-    found = {}
+    """Default the pod-level requests to the containers' total, or else to the pod-level limits (KEP-2837)."""
+    pod_level = spec["resources"]
+    totals = {}
     for name, amount in sum_containers(from_spec(spec), requests_of).items():
-        written = (one.get("resources", {}).get("requests", {}).get(name) for one in containers(spec))
-        found[name] = format_quantity(amount, next(filter(None, written), ""))
-    requests = {name: amount for name, amount in {**whole["limits"], **found}.items() if _is_shared(name)}
-    if requests := {**requests, **whole.get("requests", {})}:
-        whole["requests"] = requests
+        written = (container.get("resources", {}).get("requests", {}).get(name) for container in containers(spec))
+        totals[name] = format_quantity(amount, next(filter(None, written), ""))
+    requests = {
+        name: amount for name, amount in {**pod_level["limits"], **totals}.items() if _is_pod_level_resource(name)
+    }
+    if requests := {**requests, **pod_level.get("requests", {})}:
+        pod_level["requests"] = requests
 
 
-def _is_shared(resource: str) -> bool:
-    """Whether a pod can ask for a resource as a whole."""
+def _is_pod_level_resource(resource: str) -> bool:
     return resource in ("cpu", "memory") or resource.startswith("hugepages-")
 
 
@@ -103,7 +104,7 @@ def default_template(template: Dict) -> None:
 
 
 IMAGE_NAME_MAX = 1024  # characters; no valid name is longer
-# An image's name as the distribution project has it: registry, path, tag, digest.
+# The distribution project's grammar for image names: registry, path, tag and digest.
 _HOST = "[a-zA-Z0-9]([a-zA-Z0-9-]*[a-zA-Z0-9])?"
 _PART = "[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*"
 _image = re.compile(
@@ -115,10 +116,10 @@ _image = re.compile(
 
 @lru_cache(1024)
 def pull_policy(image: str) -> str:
-    """The imagePullPolicy of an image whose author named none: `:latest`, explicit or implied, is always pulled."""
+    """Return the default imagePullPolicy. The tag `latest`, explicit or implied, is always pulled."""
     parts = _image(image) if len(image) <= IMAGE_NAME_MAX else None
     if parts is None:
-        return "IfNotPresent"  # no name at all, as that of a template that nobody filled in
+        return "IfNotPresent"  # an invalid name, such as a template's placeholder
     return "Always" if parts["tag"] == "latest" or not (parts["tag"] or parts["digest"]) else "IfNotPresent"
 
 

@@ -16,11 +16,11 @@ from steersman.errors import ApiError, Cause, conflict, invalid
 from steersman_common.podresources import from_spec, qos_class
 
 FINISHED = ("Succeeded", "Failed")  # phases that a pod never leaves
-APPARMOR = "container.apparmor.security.beta.kubernetes.io/"  # and a container's name: an annotation with its profile
+APPARMOR = "container.apparmor.security.beta.kubernetes.io/"  # annotation prefix, followed by a container's name
 
 
 def initial_status(document: Mapping[str, Any]) -> dict[str, Any]:
-    """The status of a pod that was just made."""
+    """Return the status of a new pod."""
     status: dict[str, Any] = {"phase": "Pending", "qosClass": qos_class(from_spec(document["spec"]))}
     if document["spec"].get("schedulingGates"):
         status["conditions"] = [
@@ -41,14 +41,14 @@ def prepare(document: dict[str, Any]) -> None:
     spec = document["spec"]
     labels = document["metadata"].get("labels", {})
     if "affinity" in spec or "topologySpreadConstraints" in spec:
-        for term in _selecting(spec):
-            _select_by_own(term, labels)
+        for term in _pod_selector_terms(spec):
+            _merge_label_keys(term, labels)
     if any(name.startswith(APPARMOR) for name in document["metadata"].get("annotations", ())):
-        _take_apparmor(spec, document["metadata"]["annotations"])
+        _apply_apparmor_annotations(spec, document["metadata"]["annotations"])
 
 
-def _selecting(spec: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """The parts of a spec that select other pods, to be near them or away from them."""
+def _pod_selector_terms(spec: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yield the spec's topology spread constraints and pod affinity terms."""
     yield from spec.get("topologySpreadConstraints", ())
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = spec.get("affinity", {}).get(kind, {})
@@ -57,30 +57,30 @@ def _selecting(spec: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
             yield preferred.get("podAffinityTerm", {})
 
 
-def _select_by_own(term: dict[str, Any], labels: Mapping[str, str]) -> None:
+def _merge_label_keys(term: dict[str, Any], labels: Mapping[str, str]) -> None:
     """Write the pod's own labels into the selector where `matchLabelKeys` and `mismatchLabelKeys` ask for them."""
     for name, operator in (("matchLabelKeys", "In"), ("mismatchLabelKeys", "NotIn")):
-        found = [key for key in term.get(name, ()) if key in labels]
-        if found and "labelSelector" in term:
+        keys = [key for key in term.get(name, ()) if key in labels]
+        if keys and "labelSelector" in term:
             expressions = term["labelSelector"].setdefault("matchExpressions", [])
-            expressions += ({"key": key, "operator": operator, "values": [labels[key]]} for key in found)
+            expressions += ({"key": key, "operator": operator, "values": [labels[key]]} for key in keys)
 
 
-def _take_apparmor(spec: dict[str, Any], annotations: Mapping[str, str]) -> None:
-    """Give containers the AppArmor profiles that annotations name, as they did before there was a field."""
+def _apply_apparmor_annotations(spec: dict[str, Any], annotations: Mapping[str, str]) -> None:
+    """Copy AppArmor profiles from the legacy annotations to the containers' security contexts."""
     if spec.get("os", {}).get("name") == "windows":
         return
-    of_all = spec.get("securityContext", {}).get("appArmorProfile")
+    pod_profile = spec.get("securityContext", {}).get("appArmorProfile")
     for kind in CONTAINER_LISTS:
         for container in spec.get(kind, ()):
             profile = _apparmor_profile(annotations.get(APPARMOR + container.get("name", ""), ""))
             context = container.get("securityContext", {})
-            if profile and profile != of_all and "appArmorProfile" not in context:
+            if profile and profile != pod_profile and "appArmorProfile" not in context:
                 container["securityContext"] = {**context, "appArmorProfile": profile}
 
 
 def _apparmor_profile(annotation: str) -> dict[str, str] | None:
-    """The profile that an annotation names; None: it names none."""
+    """Parse an AppArmor annotation. Return None if it is not a valid profile."""
     kind, _, file = annotation.partition("/")
     match kind:
         case "localhost" if file and file == file.strip():
@@ -93,14 +93,14 @@ def _apparmor_profile(annotation: str) -> dict[str, str] | None:
 
 
 def carry(new: dict[str, Any], old: Mapping[str, Any]) -> None:
-    """Take over what was decided for the pod after its author wrote it, should an update leave it out."""
+    """Keep the fields that admission and the scheduler set, if an update omits them."""
     for name in ("nodeName", "priority", "preemptionPolicy", "serviceAccountName", "serviceAccount"):
         if name in old["spec"]:
             new["spec"].setdefault(name, old["spec"][name])
 
 
 def validate_status(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """A finished pod stays finished, and its class is what its spec makes it."""
+    """Check that a finished pod keeps its phase, and that the QoS class does not change."""
     before, after = old.get("status", {}).get("phase"), new.get("status", {}).get("phase")
     if before in FINISHED and after != before:
         errors.forbidden("status.phase", f"the phase of a {before.lower()} pod cannot change to {after}")
@@ -110,7 +110,7 @@ def validate_status(new: Mapping[str, Any], old: Mapping[str, Any], errors: Erro
 
 
 def grace_period(document: Mapping[str, Any], requested: int | None) -> int:
-    """Seconds that a deleted pod may take to stop; 0 when nothing of it runs anywhere."""
+    """Return the seconds that a deleted pod may take to stop: 0 if it is unscheduled or finished."""
     spec = document["spec"]
     if not spec.get("nodeName") or document.get("status", {}).get("phase") in FINISHED:
         return 0
@@ -143,16 +143,18 @@ def bind(pod: Mapping[str, Any], binding: Mapping[str, Any], context: Context) -
                 )
             ],
         )
-    if why := _not_bindable(metadata, spec, target["name"]):
-        raise why
+    if error := _not_bindable(metadata, spec, target["name"]):
+        raise error
     annotations = (binding.get("metadata") or {}).get("annotations")
     if annotations:
         metadata = {**metadata, "annotations": {**metadata.get("annotations", {}), **annotations}}
     status = dict(pod.get("status", {}))
     status.pop("nominatedNodeName", None)
-    conditions = status["conditions"] = [one for one in status.get("conditions", ()) if one["type"] != "PodScheduled"]
-    seen = {"observedGeneration": metadata["generation"]} if "generation" in metadata else {}
-    conditions.append({"type": "PodScheduled", "status": "True", "lastTransitionTime": context.timestamp, **seen})
+    conditions = status["conditions"] = [
+        other for other in status.get("conditions", ()) if other["type"] != "PodScheduled"
+    ]
+    observed = {"observedGeneration": metadata["generation"]} if "generation" in metadata else {}
+    conditions.append({"type": "PodScheduled", "status": "True", "lastTransitionTime": context.timestamp, **observed})
     return {**pod, "metadata": metadata, "spec": {**spec, "nodeName": target["name"]}, "status": status}
 
 

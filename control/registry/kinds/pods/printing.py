@@ -60,7 +60,7 @@ def summarize(pod: Mapping[str, Any]) -> Summary:
 
 
 def _summarize_init(summary: Summary, statuses: Any, sidecars: set[str], total: int) -> bool:
-    """Look at the init containers; return whether one of them is not done yet."""
+    """Add the init containers to the summary. Return whether the pod is still initializing."""
     for index, status in enumerate(statuses):
         _count_restarts(summary, status)
         state = status.get("state", {})
@@ -131,7 +131,7 @@ def row(pod: dict[str, Any], now: dt.datetime) -> list[Any]:
     if summary.restarts and summary.last_restart:
         restarts = f"{restarts} ({age(summary.last_restart, now)} ago)"
     gates = [gate.get("conditionType", "") for gate in spec.get("readinessGates", ())]
-    held = sum(_condition(status, gate, "True") for gate in gates)
+    satisfied = sum(_condition(status, gate, "True") for gate in gates)
     return [
         pod["metadata"]["name"],
         f"{summary.ready}/{summary.total}",
@@ -141,5 +141,5 @@ def row(pod: dict[str, Any], now: dt.datetime) -> list[Any]:
         status.get("podIP") or NONE,
         spec.get("nodeName") or NONE,
         status.get("nominatedNodeName") or NONE,
-        f"{held}/{len(gates)}" if gates else NONE,
+        f"{satisfied}/{len(gates)}" if gates else NONE,
     ]

@@ -17,7 +17,7 @@ HUGE_PAGES: Final = "hugepages-"
 def validate_resources(
     resources: Mapping[str, Any], path: str, errors: ErrorList, *, claims: frozenset[str] = frozenset()
 ) -> None:
-    """Check requests and limits: known names, no negative amounts, no request above its limit; `claims`: the pod's."""
+    """Validate requests and limits. `claims` holds the names of the pod's resource claims."""
     limits, requests = resources.get("limits", {}), resources.get("requests", {})
     for kind, amounts in (("limits", limits), ("requests", requests)):
         for name, amount in amounts.items():
@@ -63,7 +63,7 @@ def validate_pod_level(spec: Mapping[str, Any], path: str, errors: ErrorList) ->
 
 
 def validate_amount(name: str, amount: Any, path: str, errors: ErrorList) -> None:
-    """Check an amount of a resource: none is negative, and what is counted comes in whole numbers."""
+    """Check that an amount is not negative, and that an extended resource's amount is an integer."""
     value = quantity.parse(amount)
     if value < 0:
         errors.invalid(path, amount, "must be greater than or equal to 0")
@@ -104,7 +104,11 @@ def _validate_claims(claims: Any, path: str, known: frozenset[str], errors: Erro
             continue
         if request:
             errors.format(f"{where}.request", request, formats.dns_label(request))
-        if (name, request) in seen or (name, "") in seen or (not request and name in {one for one, _ in seen}):
+        if (
+            (name, request) in seen
+            or (name, "") in seen
+            or (not request and name in {seen_name for seen_name, _ in seen})
+        ):
             errors.duplicate(where, name)
         seen.add((name, request))
         if name not in known:
