@@ -116,4 +116,4 @@ def test_a_pod_requests_what_its_containers_and_sidecars_request() -> None:
     assert (facts.ready, facts.started, facts.pod_request) == (None, LONG_AGO, None)
     whole = pod.to_dict()
     whole["spec"]["resources"] = {"requests": {"cpu": "3"}}
-    assert metrics_info(Pod.from_dict(whole), "cpu").whole == 3000
+    assert metrics_info(Pod.from_dict(whole), "cpu").pod_request == 3000
