@@ -26,6 +26,7 @@ ENTRIES: Final = {
     "steer_standby": "node.runtime.stdio.standby:main",
     "replay": "control.simulation.replay:main",
     "simulation": "control.simulation.process:main",
+    "embedded_simulation": "control.simulation.embedded:EmbeddedSimulation",
     "backup_job": "steersman_cli.backup.scheduled:main",
     "steer_dns": "net.dns.process:main",
     "steer_envoy": "node.envoy.sandbox:main",

@@ -115,22 +115,22 @@ class SimulatedCluster:
     async def start(self, *, alone: bool = False) -> None:
         """Run everything, until `stop`; `alone`: without nodes, for callers that decide themselves what becomes of them."""
         custom = CustomResources(self.context, lambda _: None)
-        self._run(custom.follow(), "custom kinds")
+        self.spawn(custom.follow(), "custom kinds")
         while not custom.caught_up:
             await self.pause(0.01)
         if alone:
-            self._run(self.nodes.keep_beating(), "heartbeats")
+            self.spawn(self.nodes.keep_beating(), "heartbeats")
         else:
-            self._run(DefinitionController(self.context, self.handlers, self.caller).run(), "definitions")
+            self.spawn(DefinitionController(self.context, self.handlers, self.caller).run(), "definitions")
             pods = Cache(self.client, Pod, entropy=self.entropy)
-            self._run(pods.run(), "pods")
+            self.spawn(pods.run(), "pods")
             await pods.synced()
             self.nodes.follow(pods)
             self.nodes.beat()
-            self._run(self.nodes.run(), "nodes")
+            self.spawn(self.nodes.run(), "nodes")
             policies = PolicyControllers(self.policies, self.handlers, self.client, self.clock, self.entropy)
-            self._run(policies.run(), "python policies")
-        self._run(self.controllers.run(), "controllers")
+            self.spawn(policies.run(), "python policies")
+        self.spawn(self.controllers.run(), "controllers")
         self._changes = self.store.watch("", self.store.revision)
 
     async def stop(self) -> None:
@@ -140,7 +140,8 @@ class SimulatedCluster:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self.policies.close()
 
-    def _run(self, part: Any, name: str) -> None:
+    def spawn(self, part: Any, name: str) -> None:
+        """Run a coroutine until `stop`. If it ends earlier, `pause` raises."""
         self._tasks.append(asyncio.get_running_loop().create_task(part, name=name))
 
     async def pause(self, seconds: float) -> None:

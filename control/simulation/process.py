@@ -57,18 +57,18 @@ class Simulation:
 
     def __init__(self, start: Start, clock: ManualClock) -> None:
         self._start = start
-        self._cluster = SimulatedCluster(
+        self.cluster = SimulatedCluster(
             start.seed, clock=clock, settings=start.settings, without=TIME_DRIVEN_CONTROLLERS
         )
-        self._cluster.policies.trusted = start.trusted_policies
-        self._transport = LocalTransport(self._cluster.handlers, start.caller)
+        self.cluster.policies.trusted = start.trusted_policies
+        self._transport = LocalTransport(self.cluster.handlers, start.caller)
         self._before: dict[str, KeyValue] = {}
         self._kinds_before: tuple[Resource, ...] = ()
         self._refused: dict[tuple[str, ...], forecast.Thing] = {}
 
     async def begin(self, chunks: Iterator[bytes]) -> None:
         """Load the state, and let it come to rest."""
-        cluster = self._cluster
+        cluster = self.cluster
         first = next(chunks, None)
         if first is None:
             await self._begin_empty()
@@ -81,12 +81,12 @@ class Simulation:
         """Load the state, try the undo on it, and stop."""
         self._load(chunks)
         try:
-            return await undo.forecast_undo(self._cluster, self._start.caller, self._start.undo)
+            return await undo.forecast_undo(self.cluster, self._start.caller, self._start.undo)
         finally:
-            await self._cluster.stop()
+            await self.cluster.stop()
 
     def _load(self, chunks: Iterator[bytes]) -> None:
-        cluster = self._cluster
+        cluster = self.cluster
         cluster.store.restore(chunks)
         nodes = [registry.decode_stored(kv.value) for kv in cluster.store.present("/core/nodes/").kvs]
         cluster.nodes.alive |= {node["metadata"]["name"] for node in nodes if _is_alive(node)}
@@ -94,7 +94,7 @@ class Simulation:
 
     async def _begin_empty(self) -> None:
         """Begin with nodes and nothing else."""
-        cluster = self._cluster
+        cluster = self.cluster
         await cluster.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
         await cluster.client.create(definition())
         await cluster.start()
@@ -103,9 +103,9 @@ class Simulation:
         await self._take_baseline()
 
     async def _take_baseline(self) -> None:
-        await self._cluster.settle()
-        self._before = self._cluster.state()
-        self._kinds_before = tuple(self._cluster.context.registry.resources)
+        await self.cluster.settle()
+        self._before = self.cluster.state()
+        self._kinds_before = tuple(self.cluster.context.registry.resources)
 
     async def answer(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
         """Answer one request; a refusal is sent as an answer, too."""
@@ -115,7 +115,7 @@ class Simulation:
                     answer = await self._call(request.call.method, request.call.request)
                     return pb.SimulationResponse(answer=answer.SerializeToString())
                 case "wait":
-                    return pb.SimulationResponse(changed=await self._cluster.wait(max(request.wait.seconds, 0.0)))
+                    return pb.SimulationResponse(changed=await self.cluster.wait(max(request.wait.seconds, 0.0)))
                 case "kill_nodes":
                     self._kill(request.kill_nodes.names)
                     return pb.SimulationResponse(changed=True)
@@ -150,7 +150,7 @@ class Simulation:
 
     def _note(self, method: str, request: Any, errors: list[ApiError | None]) -> None:
         """Remember what was refused, until it no longer is."""
-        kinds = self._cluster.context.registry
+        kinds = self.cluster.context.registry
         for (attributes, _), error in zip(
             attributes_of(method, request, self._start.caller, kinds), errors, strict=False
         ):
@@ -171,7 +171,7 @@ class Simulation:
         """The next events of a watch; watching lets time pass. Raises ApiError Expired when nothing changes any more."""
         request.bookmarks = False
         while True:
-            synced = objects_pb2.WatchResponse(revision=self._cluster.store.revision, synced=True)
+            synced = objects_pb2.WatchResponse(revision=self.cluster.store.revision, synced=True)
             news: Any = self._transport.stream("Objects", "Watch", request)
             with suppress(TimeoutError):
                 async with asyncio.timeout(DRAIN_S), aclosing(news):
@@ -180,22 +180,22 @@ class Simulation:
                         synced.revision = max(synced.revision, response.revision)
             if synced.events or not request.revision:
                 return synced
-            if not await self._cluster.wait(0.0):
+            if not await self.cluster.wait(0.0):
                 raise ApiError("Expired", "the simulation has finished: there will be no more changes")
 
     def _kill(self, names: Any) -> None:
         """Nodes fall silent. Raises ApiError."""
-        context = self._cluster.context
+        context = self.cluster.context
         nodes = context.registry.find(kind="Node")
         for name in names:
             context.require(self._start.caller, "get", nodes, name=name)
-            if self._cluster.store.peek(nodes.key("", name)) is None:
+            if self.cluster.store.peek(nodes.key("", name)) is None:
                 raise ApiError("NotFound", f'nodes "{name}" not found', kind="nodes", name=name)
-        self._cluster.nodes.alive -= set(names)
+        self.cluster.nodes.alive -= set(names)
 
     async def _forecast(self) -> pb.Forecast:
-        seconds = await self._cluster.settle()
-        context = self._cluster.context
+        seconds = await self.cluster.settle()
+        context = self.cluster.context
 
         def may(resource: Resource, namespace: str, name: str) -> bool:
             with suppress(ApiError):
@@ -205,9 +205,9 @@ class Simulation:
 
         kinds = context.registry.copy()  # with the kinds whose definitions have been deleted
         kinds.set_custom((*context.registry.resources, *self._kinds_before))
-        result = forecast.forecast(self._before, self._cluster.state(), kinds, may)
+        result = forecast.forecast(self._before, self.cluster.state(), kinds, may)
         result.revision, result.seconds = self._start.revision, seconds
-        result.assumptions.extend(self._cluster.assumptions)
+        result.assumptions.extend(self.cluster.assumptions)
         for number, refused in enumerate(self._refused.values()):
             result.refused.insert(number, refused)
         return result

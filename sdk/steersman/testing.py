@@ -1,5 +1,4 @@
-"""A simulated cluster for tests: the real API, controllers and scheduler on a clock that does not wait, and nodes that
-start their pods.
+"""A simulated cluster for tests: the real API, controllers and scheduler with simulated time and nodes.
 
     def test_pods_without_limits_are_refused():
         with simulated_cluster(policies=["limits.py"]) as cluster:
@@ -14,12 +13,14 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from steersman import controller
 from steersman.client import AsyncClient
+from steersman.controller import _simulated
 from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
 from steersman.frames import read_frame, write_frame
@@ -34,7 +35,10 @@ class SimulatedCluster:
     """A simulated cluster for a test. Its `client` attribute has an administrator's permissions on objects."""
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
-        self._transport = SimulatedTransport(_Pipes(process))
+        self._connect(_Pipes(process))
+
+    def _connect(self, stream: Any) -> None:
+        self._transport = SimulatedTransport(stream)
         self.client = Client(lambda: AsyncClient(self._transport))
 
     def settle(self) -> pb.Forecast:
@@ -42,7 +46,7 @@ class SimulatedCluster:
         return self._ask(pb.SimulationRequest(foretell=pb.SimulationRequest.Foretell())).forecast
 
     def pause(self, seconds: float) -> None:
-        """Advance the simulated clock, at least until something changes."""
+        """Advance the simulated clock. Without `controllers`, it then runs on until something changes."""
         self._ask(pb.SimulationRequest(wait=pb.SimulationRequest.Wait(seconds=seconds)))
 
     def kill_nodes(self, *names: str) -> None:
@@ -53,10 +57,41 @@ class SimulatedCluster:
         return self.client.call(lambda _: self._transport.ask(request))
 
 
+class _ClusterWithControllers(SimulatedCluster):
+    """A simulated cluster in the test's own process."""
+
+    def __init__(self, simulation: Any) -> None:
+        self._simulation = simulation
+        self._connect(simulation)
+        self.errors: list[Exception] = []
+
+    def settle(self) -> pb.Forecast:
+        forecast = super().settle()
+        self.raise_first_error()
+        return forecast
+
+    def pause(self, seconds: float) -> None:
+        self.client.call(lambda _: self._simulation.pause(seconds))
+        self.raise_first_error()
+
+    def raise_first_error(self) -> None:
+        if self.errors:
+            error = self.errors[0]
+            self.errors.clear()  # all of them were logged
+            raise error
+
+
 @contextmanager
-def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) -> Iterator[SimulatedCluster]:
-    """Start a simulated cluster with the namespace `default` and nodes of 4 cores and 8 GiB, named node-1, node-2 and
-    so on.
+def simulated_cluster(
+    *, nodes: int = 3, policies: Iterable[str | Path] = (), controllers: Iterable[controller.Controller[Any]] = ()
+) -> Iterator[SimulatedCluster]:
+    """Start a simulated cluster with the namespace `default`.
+
+    Args:
+        nodes: The number of nodes, named node-1, node-2 and so on. Each has 4 cores and 8 GiB.
+        policies: Files with Python policies to apply.
+        controllers: Controllers to run, with only the permissions that `manifests` gives them. Their custom resources
+            are defined for you. `settle`, `pause` and the end of the block raise a controller's first new error.
 
     Raises:
         RuntimeError: the servers are not installed.
@@ -68,26 +103,48 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
             "simulated clusters need Steersman's servers, but only the client is installed: run `pip install "
             ".` in a clone of the repository"
         ) from None
-    process = subprocess.Popen(steersman_servers.command("simulation"), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    caller = {"user": "test", "groups": ["system:masters"]}
+    settings = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
+    start = json.dumps(settings).encode()
+    if controllers := tuple(controllers):
+        running = _in_this_process(steersman_servers.embedded_simulation(start), controllers)
+    else:
+        running = _in_subprocess(steersman_servers.command("simulation"), start)
+    with running as cluster:
+        for file in policies:
+            _apply(cluster, Path(file))
+        yield cluster
+
+
+@contextmanager
+def _in_subprocess(command: list[str], start: bytes) -> Iterator[SimulatedCluster]:
+    process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     try:
         assert process.stdin is not None
         assert process.stdout is not None
-        caller = {"user": "test", "groups": ["system:masters"]}
-        start = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
-        for frame in (json.dumps(start).encode(), b""):
+        for frame in (start, b""):
             write_frame(process.stdin, frame)
         process.stdin.flush()
         try:
             read_frame(process.stdout)
         except EOFError:
             raise RuntimeError("the simulation failed to start: see its output above") from None
-        cluster = SimulatedCluster(process)
-        for file in policies:
-            _apply(cluster, Path(file))
-        yield cluster
+        yield SimulatedCluster(process)
     finally:
         process.kill()
         process.communicate()
+
+
+@contextmanager
+def _in_this_process(simulation: Any, controllers: Sequence[controller.Controller[Any]]) -> Iterator[SimulatedCluster]:
+    cluster = _ClusterWithControllers(simulation)
+    cluster.client.call(lambda _: simulation.open())
+    try:
+        cluster.client.call(lambda admin: _simulated.start(simulation, controllers, cluster.errors.append, admin))
+        yield cluster
+    finally:
+        cluster.client.call(lambda _: simulation.close())
+        cluster.raise_first_error()
 
 
 def _apply(cluster: SimulatedCluster, file: Path) -> None:

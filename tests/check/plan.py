@@ -22,6 +22,7 @@ CHECKED = (
     "net",
     "lab",
     "installer",
+    "examples/controller/website.py",
     "monitoring",
     "bench",
     "steersman_servers.py",

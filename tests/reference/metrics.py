@@ -38,12 +38,14 @@ def blocks() -> Iterator[str]:
     from node.metrics import cadvisor, claims, resource
 
     state = [Metric(family.name, family.type, family.help) for kind in ALL_KINDS for family in kind.families]
+    reconciliation = list(_defined_in("sdk/steersman/_reconciliation"))
     sections = {
-        "Member metrics": [*_defined_in("control"), *_defined_in("sdk/steersman/_reconciliation")],
+        "Member metrics": [*_defined_in("control"), *reconciliation],
         "Agent metrics": [*_defined_in("node"), *_defined_in("net"), *_listed_in(claims.FAMILIES, CLAIM_LABELS)],
         "Container metrics (/metrics/cadvisor)": _listed_in(cadvisor.FAMILIES),
         "Resource metrics (/metrics/resource)": _listed_in(resource.FAMILIES),
         "Object state metrics (/metrics/state)": state,
+        "Metrics of your own controllers": [*reconciliation, *_defined_in("sdk/steersman/controller")],
     }
     for heading, metrics in sections.items():
         yield f"## {heading}"

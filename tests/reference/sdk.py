@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import copy
+import inspect
 import re
 import textwrap
 from collections.abc import Iterator
@@ -21,7 +22,7 @@ MAIN_MODULES = tuple(
     f"steersman.{name}"
     for name in (
         *("client", "sync", "cache", "errors", "config", "streams", "quantity", "selectors"),
-        *("policies", "testing", "simulation", "answers", "traces", "undoing"),
+        *("controller", "policies", "testing", "simulation", "answers", "traces", "undoing"),
     )
 )
 TYPES = "steersman.types."
@@ -35,6 +36,7 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 def blocks() -> Iterator[str]:
     modules = dict(_public_modules())
     _add_client_parts(modules["steersman.client"])
+    modules["steersman.controller"] = _exports("steersman.controller")
     types = [name for name in modules if name.startswith(TYPES)]
     described = [*MAIN_MODULES, *types]
     yield "## Modules"
@@ -55,6 +57,12 @@ def _add_client_parts(module: ast.Module) -> None:
     client.body[1:] = client_methods()
     results = ast.parse((SDK / "steersman" / "_client" / "results.py").read_text())
     module.body += [node for node in results.body if isinstance(node, ast.ClassDef)]
+
+
+def _exports(name: str) -> ast.Module:
+    """Return a package's source, followed by the definitions that it exports."""
+    package = import_module(name)
+    return ast.parse("\n".join(map(inspect.getsource, (package, *(getattr(package, key) for key in package.__all__)))))
 
 
 def _public_modules() -> Iterator[tuple[str, ast.Module]]:

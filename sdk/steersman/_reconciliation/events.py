@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -90,9 +90,12 @@ class _Budget:
 
 
 class EventRecorder:
-    """Writes Event objects in the name of one component."""
+    """Writes Event objects in the name of one component. `on_error` receives the error of each failed write."""
 
-    def __init__(self, client: AsyncClient, component: str, clock: Clock) -> None:
+    def __init__(
+        self, client: AsyncClient, component: str, clock: Clock, on_error: Callable[[ApiError], None] = lambda _: None
+    ) -> None:
+        self._on_error = on_error
         self.component = component
         self._client = client.acting_as(component)
         self._clock = clock
@@ -177,6 +180,7 @@ class EventRecorder:
             except ApiError as error:
                 DROPPED.labels(self.component, "unwritten").inc(len(writes))
                 log.debug("cannot write events: %s", error)
+                self._on_error(error)
                 continue
             for one, (key, _), result in zip(series, taken, results, strict=True):
                 if result.error is None:
@@ -184,6 +188,7 @@ class EventRecorder:
                 else:  # expired meanwhile, or its namespace is going: the next one starts afresh
                     self._series.pop(key, None)
                     DROPPED.labels(self.component, "refused").inc()
+                    self._on_error(result.error)
         return written
 
     def _write(

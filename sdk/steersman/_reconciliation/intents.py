@@ -43,6 +43,22 @@ class Create:
 
 
 @dataclass(frozen=True, slots=True)
+class Apply:
+    """Force a server-side apply to the existing object with this UID and revision."""
+
+    document: dict[str, Any]
+    namespace: str
+    uid: str
+    revision: str
+    done: RecordEvent | None = None
+    failed: RecordEvent | None = None
+
+    @property
+    def kind_name(self) -> str:
+        return str(self.document["kind"])
+
+
+@dataclass(frozen=True, slots=True)
 class Patch:
     """Change parts of an object. With `uid`, only that very object is changed; with `revision`, only as it was seen."""
 
@@ -96,7 +112,7 @@ class Delete:
         return kind_name(self.kind)
 
 
-Write = Create | Patch | UpdateStatus | Delete
+Write = Create | Patch | UpdateStatus | Delete | Apply
 Intent = Write | RecordEvent
 
 

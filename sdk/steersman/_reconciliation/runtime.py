@@ -22,6 +22,7 @@ from prometheus_client import Counter, Gauge, Histogram
 
 from steersman._reconciliation.events import Recorder
 from steersman._reconciliation.intents import (
+    Apply,
     Create,
     Delete,
     Failure,
@@ -33,7 +34,7 @@ from steersman._reconciliation.intents import (
 )
 from steersman._reconciliation.queue import WorkQueue
 from steersman.cache import Cache
-from steersman.client import AsyncClient, WriteResult
+from steersman.client import AsyncClient, WriteResult, encode
 from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
@@ -220,7 +221,7 @@ class Runtime(ABC, Generic[Key]):
                 return client.patch_request(
                     intent.kind,
                     intent.name,
-                    _preconditioned(intent),
+                    _preconditioned(intent, intent.patch),
                     intent.namespace,
                     format=intent.format,  # type: ignore[arg-type]
                     subresource=intent.subresource,
@@ -244,6 +245,14 @@ class Runtime(ABC, Generic[Key]):
                     revision=intent.revision,
                     cause=cause,
                 )
+            case Apply():
+                return pb.ApplyRequest(
+                    object=pb.Object(json=encode(_preconditioned(intent, intent.document))),
+                    namespace=intent.namespace,
+                    options=client.options(cause),
+                    server_side=True,
+                    force=True,
+                )
 
     def _record_done(self, intent: Write, result: WriteResult, cause: int) -> None:
         if not isinstance(intent, UpdateStatus) and intent.done is not None:
@@ -258,13 +267,13 @@ class Runtime(ABC, Generic[Key]):
         WRITES.labels(self.name, type(intent).__name__.lower(), outcome).inc()
 
 
-def _preconditioned(intent: Patch) -> Any:
-    """Return the patch with the uid and revision as preconditions."""
+def _preconditioned(intent: Patch | Apply, body: Any) -> Any:
+    """Return the body with the intent's UID and revision as preconditions."""
     preconditions = {}
     if intent.uid:
         preconditions["uid"] = intent.uid
     if intent.revision:
         preconditions["resourceVersion"] = intent.revision
     if not preconditions:
-        return intent.patch
-    return {**intent.patch, "metadata": {**intent.patch.get("metadata", {}), **preconditions}}
+        return body
+    return {**body, "metadata": {**body.get("metadata", {}), **preconditions}}

@@ -1,0 +1,68 @@
+"""The decorators that define a controller."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Generic, TypeVar
+
+from steersman import selectors
+from steersman.controller._context import Context
+from steersman.controller._settings import Settings
+from steersman.models import Resource
+
+R = TypeVar("R", bound=Resource)
+Function = Callable[[R, Context], Awaitable[None] | None]
+
+
+class Controller(Generic[R]):
+    """A reconcile function with its settings. Create one with the decorator `controller`."""
+
+    _settings: Settings
+    _reconcile: Function[R]
+    _finalize: Function[R] | None = None
+
+    def finalizer(self, function: Function[R]) -> Function[R]:
+        """Decorate a function that cleans up before an object is deleted.
+
+        The object stays until the function returns without raising and without calling `requeue_after`.
+        """
+        if self._finalize is not None:
+            raise ValueError(f"the controller {self._settings.name} already has a finalizer")
+        self._finalize = function
+        return function
+
+
+def controller(
+    name: str,
+    kind: type[R],
+    *,
+    owns: Iterable[type[Resource]] = (),
+    reads: Iterable[type[Resource]] = (),
+    namespace: str = "",
+    labels: str = "",
+    resync: float = 600.0,
+    workers: int = 8,
+) -> Callable[[Function[R]], Controller[R]]:
+    """Decorate a function, plain or async, that reconciles one object of `kind`.
+
+    The function receives a copy of the object and a `Context`. Changes to the copy, including its status, are saved
+    when the function returns. If it raises, nothing is written, and it is retried with back-off.
+
+    Args:
+        name: Identifies the controller's Lease, finalizer and owned objects. Do not change it later.
+        kind: A model class.
+        owns: The kinds that the function applies or deletes.
+        reads: Other kinds that the function reads.
+        namespace: The only namespace to watch. By default, all are watched.
+        labels: A label selector for the objects to reconcile.
+        resync: Seconds after which an unchanged object is reconciled again.
+        workers: How many objects are reconciled at the same time.
+    """
+    settings = Settings(name, kind, tuple(owns), tuple(reads), namespace, selectors.parse(labels), resync, workers)
+
+    def decorate(function: Function[R]) -> Controller[R]:
+        definition = Controller[R]()
+        definition._settings, definition._reconcile = settings, function
+        return definition
+
+    return decorate

@@ -1,0 +1,58 @@
+"""The validated settings of a controller, and the names that follow from them."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from steersman.models import Resource
+from steersman.selectors import Selector
+
+Kind = type[Resource]
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The arguments of `controller`."""
+
+    name: str
+    kind: Kind
+    owns: tuple[Kind, ...]
+    reads: tuple[Kind, ...]
+    namespace: str
+    selector: Selector
+    resync_s: float
+    workers: int
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.name, str) or not re.fullmatch("[a-z]([-a-z0-9]{0,48}[a-z0-9])?", self.name):
+            raise ValueError(f"invalid controller name {self.name!r}: use up to 50 lower-case letters, digits and '-'")
+        for kind in self.kinds:
+            if not (isinstance(kind, type) and issubclass(kind, Resource)):
+                raise TypeError(f"{kind!r} is not a model: use a class of steersman.models, or a subclass of Resource")
+        for kind in self.owns:
+            if self.kind.NAMESPACED and not kind.NAMESPACED:
+                raise ValueError(f"the namespaced kind {self.kind.KIND} cannot own the cluster-scoped kind {kind.KIND}")
+        if self.namespace and not self.kind.NAMESPACED:
+            raise ValueError(f"{self.kind.KIND} is cluster-scoped: remove the argument `namespace`")
+        if self.resync_s < 1 or self.workers < 1:
+            raise ValueError("`resync` and `workers` must be at least 1")
+
+    @property
+    def kinds(self) -> tuple[Kind, ...]:
+        """All kinds that the controller watches."""
+        return tuple(dict.fromkeys((self.kind, *self.owns, *self.reads)))
+
+    @property
+    def finalizer(self) -> str:
+        return f"controller.steersman.io/{self.name}"
+
+    @property
+    def object_name(self) -> str:
+        """The name of the controller's Lease, ServiceAccount and Deployment."""
+        return f"{self.name}-controller"
+
+    @property
+    def lease_namespace(self) -> str:
+        """The same wherever the process runs, so that a copy on a laptop competes with the copies in pods."""
+        return self.namespace or "kube-system"
