@@ -1,10 +1,9 @@
-"""Simulated clusters on a virtual clock: the real admission, controllers and scheduler over an in-memory store, with
-simulated nodes.
+"""Simulated clusters: the real admission, controllers and scheduler, with simulated time and nodes.
 
-`cluster` is such a cluster, `nodes` its agents, `loop` an event loop in which waiting takes no time. `process` runs one
-on a copy of a real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` reports the
-outcome. `undo` tries the plan of an undo. The tests in `tests/sim/controllers` use the same cluster.
+`cluster` assembles such a cluster from `nodes` and an in-memory store, and `loop` is its event loop. `process` runs it
+on a copy of a real cluster's state for `steer whatif`, and is started by `control.api.simulations`. `forecast` reports
+the outcome, and `undo` tries the plan of an undo. `embedded` runs users' controllers in their tests.
 
-Not simulated: webhooks (they are taken to allow everything), storage drivers, images that cannot be pulled for the
-first time, and what only the clock brings: CronJobs, expiry of events and of finished Jobs.
+Webhooks are assumed to allow everything, and new images to be pullable. Storage drivers, CronJobs, and the expiry of
+events and finished Jobs are not simulated.
 """

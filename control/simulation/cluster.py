@@ -1,8 +1,7 @@
-"""A whole control plane in one event loop: real API handlers over the store in memory, real controllers and scheduler,
-simulated nodes.
+"""A whole control plane in one event loop, with an in-memory store and simulated nodes.
 
-In a `SimulatedLoop`, `start` runs all of it as a member does, and `settle` lets time pass until nothing changes any more.
-Tests that want to control the order let the controllers act one by one instead (`tests/sim/controllers/conftest.py`).
+In a `SimulatedLoop`, `start` runs all components as a member does, and `settle` advances time until nothing changes.
+Tests that need to control the order step the controllers themselves (`tests/sim/controllers/conftest.py`).
 """
 
 from __future__ import annotations
@@ -47,12 +46,10 @@ from steersman.clock import ManualClock, SeededEntropy
 from steersman.transport import Transport
 
 NAME: Final = "simulation"
-QUIET_S: Final = (
-    330.0  # without a change until nothing more is expected: pods stay for 300 s on nodes that are not ready
-)
-LIMIT_S: Final = 3600.0  # for what never comes to rest
+QUIET_S: Final = 330.0  # without a change until the cluster has settled; pods tolerate an unready node for 300 s
+LIMIT_S: Final = 3600.0  # for a cluster that never settles
 POLL_INTERVAL_S: Final = 1.0
-# What these do is triggered by the clock alone, and is no consequence of anything that is tried here.
+# These act because time passes, not because of the simulated change.
 TIME_DRIVEN_CONTROLLERS: Final = (cronjob.NAME, eventexpiry.NAME, nodelease.NAME, ttlafterfinished.NAME)
 IGNORED_PREFIXES: Final = ("/core/events/", "/coordination.k8s.io/leases/")  # changes that no decision depends on
 
@@ -61,9 +58,9 @@ class SimulatedCluster:
     """A control plane with simulated nodes, run in the caller's event loop.
 
     Attributes:
-    nodes: the agents; add nodes there, or take their power away.
-    client: of the control plane itself, which may do everything.
-    assumptions: webhooks that would have been asked.
+        nodes: The simulated agents.
+        client: A client with the control plane's own permissions.
+        assumptions: One sentence for each webhook that would have been called.
     """
 
     def __init__(
@@ -113,7 +110,7 @@ class SimulatedCluster:
         self._changes = self.store.watch("", 0)
 
     async def start(self, *, alone: bool = False) -> None:
-        """Run everything, until `stop`; `alone`: without nodes, for callers that decide themselves what becomes of them."""
+        """Run all components until `stop`. With `alone`, run only the controller manager and the nodes' heartbeats."""
         custom = CustomResources(self.context, lambda _: None)
         self.spawn(custom.follow(), "custom kinds")
         while not custom.caught_up:
@@ -134,18 +131,18 @@ class SimulatedCluster:
         self._changes = self.store.watch("", self.store.revision)
 
     async def stop(self) -> None:
-        """End everything."""
+        """Stop all components."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self.policies.close()
 
-    def spawn(self, part: Any, name: str) -> None:
+    def spawn(self, coroutine: Any, name: str) -> None:
         """Run a coroutine until `stop`. If it ends earlier, `pause` raises."""
-        self._tasks.append(asyncio.get_running_loop().create_task(part, name=name))
+        self._tasks.append(asyncio.get_running_loop().create_task(coroutine, name=name))
 
     async def pause(self, seconds: float) -> None:
-        """Let time pass. Raises what a part ended with."""
+        """Advance the clock. If a component has failed, raise its error."""
         await asyncio.sleep(seconds)
         for task in self._tasks:
             if task.done():
@@ -153,7 +150,7 @@ class SimulatedCluster:
                 raise RuntimeError(f"{task.get_name()} stopped unexpectedly")
 
     def _changed(self) -> bool:
-        """Whether anything that matters was written since the last look."""
+        """Return whether a relevant object was written since the last call."""
         events = self._changes.drain()
         if events is None:
             self._changes = self.store.watch("", self.store.revision)
@@ -165,7 +162,7 @@ class SimulatedCluster:
         return {kv.key: kv for kv in self.store.present("").kvs}
 
     async def settle(self, quiet_s: float = QUIET_S) -> float:
-        """Let time pass until nothing changes any more; returns how many seconds later the last change was."""
+        """Advance the clock until nothing changes any more. Return the seconds until the last change."""
         began = last = now = self.clock.monotonic()
         while now - last < quiet_s and now - began < LIMIT_S:
             await self.pause(POLL_INTERVAL_S)
@@ -175,7 +172,7 @@ class SimulatedCluster:
         return last - began
 
     async def wait(self, seconds: float) -> bool:
-        """Let time pass, at least until something changes; False: nothing does any more."""
+        """Advance the clock by `seconds`, and then until something changes. Return False if nothing does."""
         began = self.clock.monotonic()
         await self.pause(seconds)
         while not self._changed():
@@ -185,7 +182,7 @@ class SimulatedCluster:
         return True
 
     async def apply(self, *documents: dict[str, Any]) -> None:
-        """Make objects as documents say. Raises ApiError."""
+        """Apply documents, and raise the first ApiError."""
         for result in await self.client.apply(list(documents)):
             if result.error is not None:
                 raise result.error

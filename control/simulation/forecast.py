@@ -1,8 +1,8 @@
-"""The result of a simulation: which objects differ from before, grouped as people think of them.
+"""Builds a forecast from the states before and after a simulation.
 
-A pod that is gone and one that its workload made instead are a move. Status is left out of changes; what matters of it is
-listed separately: pods that find no node, pods that are not ready any more, and writes of controllers that were refused,
-which they report by events. `damage` adds what would go wrong later.
+A deleted pod and its replacement are reported as a move. Status changes are left out, except for pods that cannot be
+scheduled or are no longer ready. Controllers' rejected writes are taken from their events. The module `damage` adds
+problems that would appear later.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from steersman_common.changes import changes
 Document = dict[str, Any]
 Thing = simulation_pb2.Forecast.Thing
 State = Mapping[str, KeyValue]  # by key
-IsAllowed = Callable[[Resource, str, str], bool]  # read an object of a namespace and name
+IsAllowed = Callable[[Resource, str, str], bool]  # whether the caller may read the object with this namespace and name
 Differences = Sequence[tuple[Resource, KeyValue | None, KeyValue | None]]
 
 # Derived from other objects, and adds no information.
@@ -38,35 +38,39 @@ NAMESPACES: Final = "/core/namespaces/"
 
 
 def forecast(before: State, after: State, kinds: Registry, may: IsAllowed) -> simulation_pb2.Forecast:
-    """The difference of two states, as far as the caller may read it."""
+    """Return the differences between two states that the caller may read."""
     result = simulation_pb2.Forecast()
-    gone: list[tuple[Thing, Document]] = []
-    made: list[tuple[Thing, Document]] = []
+    removed: list[tuple[Thing, Document]] = []
+    created: list[tuple[Thing, Document]] = []
     respecified: set[str] = set()  # UIDs of objects whose spec changed
     owners = _Owners(before, after)
     differing = list(_differing(before, after, kinds))
     for resource, old, new in differing:
-        was = registry.decode_stored(old.value) if old is not None else None
-        now = registry.decode_stored(new.value) if new is not None else None
-        metadata = (now or was or {})["metadata"]
-        if was is not None and was["metadata"].get("generation") != metadata.get("generation"):
+        old_document = registry.decode_stored(old.value) if old is not None else None
+        new_document = registry.decode_stored(new.value) if new is not None else None
+        metadata = (new_document or old_document or {})["metadata"]
+        if old_document is not None and old_document["metadata"].get("generation") != metadata.get("generation"):
             respecified.add(metadata["uid"])
         if resource.plural in DERIVED:
             continue
         if not may(resource, metadata.get("namespace", ""), metadata["name"]):
             result.hidden += 1
             continue
-        if was is not None and now is not None and was["metadata"]["uid"] == now["metadata"]["uid"]:
-            if resource.kind == "Pod" and "deletionTimestamp" in now["metadata"]:
-                if "deletionTimestamp" not in was["metadata"]:  # its node cannot say that it has ended
-                    gone.append((thing(resource, was, owners), was))
+        if (
+            old_document is not None
+            and new_document is not None
+            and old_document["metadata"]["uid"] == new_document["metadata"]["uid"]
+        ):
+            if resource.kind == "Pod" and "deletionTimestamp" in new_document["metadata"]:
+                if "deletionTimestamp" not in old_document["metadata"]:  # its node cannot confirm the termination
+                    removed.append((thing(resource, old_document, owners), old_document))
             else:
-                _compare(result, resource, was, now, owners)
+                _compare(result, resource, old_document, new_document, owners)
             continue
-        for document, found in ((was, gone), (now, made)):
+        for document, group in ((old_document, removed), (new_document, created)):
             if document is not None:
-                found.append((thing(resource, document, owners), document))
-    _match(result, gone, made)
+                group.append((thing(resource, document, owners), document))
+    _match(result, removed, created)
     result.refused.extend(_new_refusals(before, differing, respecified, kinds, may))
     _add_damage(result, before, after, differing, kinds, may)
     return result
@@ -75,7 +79,7 @@ def forecast(before: State, after: State, kinds: Registry, may: IsAllowed) -> si
 def _new_refusals(
     before: State, differing: Differences, respecified: set[str], kinds: Registry, may: IsAllowed
 ) -> Iterable[Thing]:
-    """The refused writes of controllers, once each, without the retries of those that were being refused already."""
+    """Yield each rejected write of a controller once, unless it was already being rejected before."""
     events = (registry.decode_stored(kv.value) for key, kv in before.items() if key.startswith(EVENTS))
     known = {_refusal(event) for event in events if event.get("reason") in REFUSED}
     known = {refusal for refusal in known if refusal[0] not in respecified}
@@ -87,7 +91,7 @@ def _new_refusals(
 
 
 def _refusal(event: Document) -> tuple[str, str]:
-    """Who was refused and why, without the pod's random name and a quota's current usage."""
+    """Return an event's object UID and message, without the pod's random name and a quota's current usage."""
     return event["involvedObject"].get("uid", ""), VARYING.sub("", event.get("message", ""))
 
 
@@ -123,19 +127,19 @@ def _add_damage(
 
     changed = (*result.made, *result.changed)
     if any(
-        one.kind in PROXIED or any(RESERVED_HOSTS in field.path + field.after for field in one.changes)
-        for one in changed
+        entry.kind in PROXIED or any(RESERVED_HOSTS in field.path + field.after for field in entry.changes)
+        for entry in changed
     ):
         result.assumptions.append(
             "the proxies accept every host and rule. Conflicts with other namespaces and with reserved hosts are not "
             "simulated: `steer why` reports them afterwards"
         )
-    short_of_room = {one.namespace for one in (*result.pending, *result.refused)}
-    short_of_room |= {one.namespace for one in changed if one.kind in ("ResourceQuota", "CronJob")}
+    short_of_room = {entry.namespace for entry in (*result.pending, *result.refused)}
+    short_of_room |= {entry.namespace for entry in changed if entry.kind in ("ResourceQuota", "CronJob")}
     for namespace in sorted(namespaces):
         result.endangered.extend(visible(damage.new_harm(old, new, namespace, may_read)))
         uncertain = damage.uncertainties(old, new, namespace, short_of_room=namespace in short_of_room)
-        result.assumptions.extend(one.reason for one in visible(uncertain))
+        result.assumptions.extend(entry.reason for entry in visible(uncertain))
 
 
 def _by_prefix(kinds: Registry) -> dict[str, Resource]:
@@ -149,7 +153,7 @@ def _prefix(key: str) -> str:
 def _differing(
     before: State, after: State, kinds: Registry
 ) -> Iterable[tuple[Resource, KeyValue | None, KeyValue | None]]:
-    """The keys of stored objects that are not as they were, in their order."""
+    """Yield the resource and both versions of each changed object, in key order."""
     resources = _by_prefix(kinds)
     for key in sorted(before.keys() | after.keys()):
         old, new = before.get(key), after.get(key)
@@ -161,24 +165,24 @@ def _differing(
 
 
 def thing(resource: Resource, document: Document, owners: _Owners) -> Thing:
-    """How an object is named in the result."""
+    """Build the forecast's entry for an object."""
     metadata = document["metadata"]
-    found = Thing(
+    entry = Thing(
         api_version=resource.api_version,
         kind=resource.kind,
         namespace=metadata.get("namespace", ""),
         name=metadata["name"],
     )
     if resource.kind == "Pod":
-        found.node = document["spec"].get("nodeName", "")
-        found.workload = owners.workload(document)
+        entry.node = document["spec"].get("nodeName", "")
+        entry.workload = owners.workload(document)
     if resource.kind == "ResourceQuota":
-        found.reason = "; ".join(_exhausted_quotas(document))
-    return found
+        entry.reason = "; ".join(_exhausted_quotas(document))
+    return entry
 
 
 def _exhausted_quotas(quota: Document) -> Iterable[str]:
-    """What a quota leaves no room for."""
+    """Describe each exhausted resource of a quota."""
     used = quota.get("status", {}).get("used", {})
     for name, hard in sorted(quota["spec"].get("hard", {}).items()):
         if name in used and quantity.parse(used[name]) >= quantity.parse(hard):
@@ -186,82 +190,82 @@ def _exhausted_quotas(quota: Document) -> Iterable[str]:
 
 
 class _Owners:
-    """Finds what made a pod: the Deployment behind its ReplicaSet."""
+    """Finds a pod's top-level owner, such as the Deployment behind its ReplicaSet."""
 
     def __init__(self, *states: State) -> None:
         self._states = states
 
     def workload(self, document: Document) -> str:
-        """`deployment.apps/web`; empty: nothing made it."""
-        found, namespace = "", document["metadata"].get("namespace", "")
+        """Return a name such as `deployment.apps/web`, or "" if the pod has no controller."""
+        workload, namespace = "", document["metadata"].get("namespace", "")
         owner = _controller(document)
         while owner is not None:
             group = owner["apiVersion"].rpartition("/")[0]
-            found = f"{owner['kind'].lower()}{'.' if group else ''}{group}/{owner['name']}"
+            workload = f"{owner['kind'].lower()}{'.' if group else ''}{group}/{owner['name']}"
             key = f"/{group or 'core'}/{owner['kind'].lower()}s/{namespace}/{owner['name']}"
             kv = next((kv for state in self._states if (kv := state.get(key)) is not None), None)
             owner = _controller(registry.decode_stored(kv.value)) if kv is not None else None
-        return found
+        return workload
 
 
 def _controller(document: Document) -> Document | None:
-    return next((one for one in document["metadata"].get("ownerReferences", ()) if one.get("controller")), None)
+    return next((owner for owner in document["metadata"].get("ownerReferences", ()) if owner.get("controller")), None)
 
 
 def _compare(
-    result: simulation_pb2.Forecast, resource: Resource, was: Document, now: Document, owners: _Owners
+    result: simulation_pb2.Forecast, resource: Resource, before: Document, after: Document, owners: _Owners
 ) -> None:
-    """An object that is the same, with other fields."""
-    found = thing(resource, now, owners)
+    """Add an updated object to the forecast."""
+    entry = thing(resource, after, owners)
     if resource.kind == "Pod":
-        old, new = _condition(was, "Ready"), _condition(now, "Ready")
+        old, new = _condition(before, "Ready"), _condition(after, "Ready")
         if old.get("status") == "True" and new.get("status") != "True":
-            found.reason = new.get("message") or new.get("reason") or "it is not ready"
-            result.unready.append(found)
-        elif _unscheduled(now) and not _unscheduled(was):
-            _pending(result, found, now)
+            entry.reason = new.get("message") or new.get("reason") or "it is not ready"
+            result.unready.append(entry)
+        elif _unscheduled(after) and not _unscheduled(before):
+            _pending(result, entry, after)
         return
-    if "deletionTimestamp" in now["metadata"] and "deletionTimestamp" not in was["metadata"]:
-        finalizers = ", ".join(now["metadata"].get("finalizers", ()))
-        found.reason = f"it is waiting for finalizers: {finalizers}" if finalizers else ""
-        result.removed.append(found)
+    if "deletionTimestamp" in after["metadata"] and "deletionTimestamp" not in before["metadata"]:
+        finalizers = ", ".join(after["metadata"].get("finalizers", ()))
+        entry.reason = f"it is waiting for finalizers: {finalizers}" if finalizers else ""
+        result.removed.append(entry)
         return
-    if "ownerReferences" in now["metadata"] and resource.kind == "ReplicaSet":
+    if "ownerReferences" in after["metadata"] and resource.kind == "ReplicaSet":
         return  # the Deployment reports it
-    differences = [one for one in changes(was, now) if not one.path.startswith(IGNORED_PATHS)]
-    found.changes.extend(objects_pb2.FieldChange(path=p, before=b, after=a) for p, b, a in as_strings(differences))
+    differences = [difference for difference in changes(before, after) if not difference.path.startswith(IGNORED_PATHS)]
+    entry.changes.extend(objects_pb2.FieldChange(path=p, before=b, after=a) for p, b, a in as_strings(differences))
     if resource.plural == "secrets":
-        for change in found.changes:
+        for change in entry.changes:
             if change.path.startswith(("data", "stringData")):
                 change.before, change.after = change.before and '"…"', change.after and '"…"'
-    if found.changes:
-        result.changed.append(found)
+    if entry.changes:
+        result.changed.append(entry)
 
 
 def _match(
-    result: simulation_pb2.Forecast, gone: list[tuple[Thing, Document]], made: list[tuple[Thing, Document]]
+    result: simulation_pb2.Forecast, removed: list[tuple[Thing, Document]], created: list[tuple[Thing, Document]]
 ) -> None:
     """Report pods that replace others as moves, and the rest as created or removed."""
-    places: dict[tuple[str, str], list[Thing]] = {}
-    for old, _ in gone:
+    removed_by_workload: dict[tuple[str, str], list[Thing]] = {}
+    for old, _ in removed:
         if old.workload:
-            places.setdefault((old.namespace, old.workload), []).append(old)
+            removed_by_workload.setdefault((old.namespace, old.workload), []).append(old)
         else:
             result.removed.append(old)
-    for new, document in made:
+    for new, document in created:
         if new.kind == "ReplicaSet" and _controller(document) is not None:
             continue
-        left = places.get((new.namespace, new.workload)) if new.workload else None
-        if left and new.node:
-            # One that stays on its node first: it only restarts.
-            old = next((one for one in left if one.node == new.node), left[0])
-            left.remove(old)
+        candidates = removed_by_workload.get((new.namespace, new.workload)) if new.workload else None
+        if candidates and new.node:
+            # Prefer a pod on the same node, which is only a restart.
+            old = next((pod for pod in candidates if pod.node == new.node), candidates[0])
+            candidates.remove(old)
             result.moved.add(old=old, new=new)
         elif new.kind == "Pod" and _unscheduled(document):
             _pending(result, new, document)
         else:
             result.made.append(new)
-    result.removed.extend(one for left in places.values() for one in left)
+    result.removed.extend(pod for candidates in removed_by_workload.values() for pod in candidates)
 
 
 def _pending(result: simulation_pb2.Forecast, pod: Thing, document: Document) -> None:
@@ -278,7 +282,7 @@ def _unscheduled(pod: Document) -> bool:
 
 def _condition(pod: Document, kind: str) -> Document:
     conditions = pod.get("status", {}).get("conditions", ())
-    return next((one for one in conditions if one["type"] == kind), {})
+    return next((condition for condition in conditions if condition["type"] == kind), {})
 
 
 def _about(event: Document) -> Thing:

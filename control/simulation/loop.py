@@ -1,7 +1,6 @@
-"""An event loop in which waiting takes no time: when nothing is left to do, the clock moves on to the next timer.
+"""An event loop with simulated time. When no task is runnable, the clock jumps to the next timer.
 
-So the same tasks run as in a member, each as if it had the machine for itself, in an order that depends on nothing but
-them: the same state and the same seed give the same course. There is no input or output in such a loop; any I/O happens
+The loop is deterministic: the same state and seed give the same order of events. Tasks must do no I/O. Any I/O happens
 between two calls of `run_until_complete`.
 """
 
@@ -16,22 +15,22 @@ from steersman.clock import ManualClock
 
 
 class _Selector(selectors.DefaultSelector):
-    """Instead of waiting, moves the clock."""
+    """Advances the clock instead of blocking."""
 
     clock: ManualClock
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        found: list[tuple[selectors.SelectorKey, int]] = super().select(0)
-        if found or timeout == 0:
-            return found
+        ready: list[tuple[selectors.SelectorKey, int]] = super().select(0)
+        if ready or timeout == 0:
+            return ready
         if timeout is None:
             raise RuntimeError("the simulation is deadlocked: no task is runnable and no timer is pending")
         self.clock.advance(max(timeout, 1e-6))  # datetime has no smaller steps
-        return found
+        return ready
 
 
 class SimulatedLoop(asyncio.SelectorEventLoop):
-    """Time is `clock`'s, and nobody else may move it."""
+    """An event loop that runs on `clock`. Nothing else may advance that clock."""
 
     def __init__(self, clock: ManualClock) -> None:
         selector = _Selector()
@@ -48,7 +47,7 @@ class SimulatedLoop(asyncio.SelectorEventLoop):
         func: Callable[..., Any],
         *args: Any,
     ) -> asyncio.Future[Any]:
-        """Do it at once: a thread would take real time, in which years may pass here."""
+        """Call the function at once. Simulated time would race ahead of a thread."""
         future = self.create_future()
         try:
             future.set_result(func(*args))

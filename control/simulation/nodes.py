@@ -1,7 +1,7 @@
-"""The nodes of a simulated cluster, and what the session service would know of them.
+"""The agents of a simulated cluster, and their heartbeats.
 
-An agent starts the pods that are bound to its node, and ends those that are being deleted. It takes them to come up ready,
-unless `starts` says otherwise. A node that is not among `alive` is silent: its pods stay as they are.
+An agent starts the pods that are bound to its node, and removes terminating pods. Pods become ready unless `starts`
+returns False. A node that is not in `alive` sends no heartbeats, and its pods do not change.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from steersman.v1 import node_pb2
 
 BEAT_S: Final = 1.0  # between heartbeats
 ACT_S: Final = 1.0  # that an agent takes to act on a change
-DEAF_S: Final = 4.0  # as `control.sessions.heartbeats` has it
+DEAF_S: Final = 4.0  # the same as in `control.sessions.heartbeats`
 SAMPLES_S: Final = 15  # between the agents' samples
 
 
@@ -27,9 +27,9 @@ class SimulatedNodes:
     """All agents of a cluster.
 
     Attributes:
-        alive: the nodes whose agents run.
-        starts: whether a pod's containers come up ready.
-        load: thousandths of a core that a running pod uses; None: nothing is measured.
+        alive: The nodes whose agents are running.
+        starts: Returns whether a pod becomes ready.
+        load: Returns a running pod's CPU usage in millicores. If None, no usage is reported.
     """
 
     def __init__(self, client: AsyncClient, clock: Clock, metrics_cache: MetricsCache) -> None:
@@ -44,21 +44,21 @@ class SimulatedNodes:
         self._pods: Cache[Pod] | None = None
         self._changed = asyncio.Event()
 
-    # what `nodelifecycle.Heartbeats` asks
+    # the protocol `nodelifecycle.Heartbeats`
 
     def last(self, node_name: str) -> float | None:
-        """When a node was last heard from."""
+        """Return the time of a node's last heartbeat."""
         return self._beats.get(node_name)
 
     @property
     def deaf(self) -> bool:
-        """Whether no node at all was heard from lately."""
+        """Whether no node has sent a heartbeat recently."""
         return self._clock.monotonic() - max(self._beats.values(), default=0.0) > DEAF_S
 
     # the agents
 
     async def add(self, name: str, cpu: str = "4", memory: str = "8Gi", **labels: str) -> None:
-        """A node joins."""
+        """Add a ready node."""
         now = rfc3339(self._clock.now())
         metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}}
         await self._client.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
@@ -70,12 +70,12 @@ class SimulatedNodes:
         self.beat()
 
     def follow(self, pods: Cache[Pod]) -> None:
-        """Learn of the pods from this cache."""
+        """Watch the pods in this cache."""
         self._pods = pods
         pods.subscribe(lambda _old, _new: self._changed.set())
 
     def beat(self) -> None:
-        """All agents send a heartbeat, and report what their pods use."""
+        """Send a heartbeat and the pods' usage from every live agent."""
         now = self._clock.monotonic()
         for name in self.alive:
             self._beats[name] = now
@@ -92,25 +92,25 @@ class SimulatedNodes:
             self._metrics_cache.update(name, sample)
 
     def due(self) -> list[Pod]:
-        """The pods for which their agents have something to do."""
+        """Return the pods that their agents must start or remove."""
         assert self._pods is not None
-        found = [
+        pods = [
             pod
             for pod in self._pods.list()
             if pod.spec.node_name in self.alive
             and (pod.deleting or (pod.status.phase == "Pending" and self.starts(pod)))
         ]
-        return sorted(found, key=lambda pod: pod.key)
+        return sorted(pods, key=lambda pod: pod.key)
 
     async def act(self, pod: Pod) -> None:
-        """Start a pod, or end it."""
+        """Start a pending pod, or remove a terminating pod."""
         try:
             if pod.deleting:
                 await self._client.delete(Pod, pod.name, pod.namespace, grace=0, uid=pod.uid)
             else:
                 await self._start(pod)
         except ApiError as error:
-            if error.reason not in ("NotFound", "Conflict"):  # else it is gone, or another one has its name by now
+            if error.reason not in ("NotFound", "Conflict"):  # these mean that the pod was deleted or replaced
                 raise
 
     async def _start(self, pod: Pod) -> None:
@@ -124,7 +124,7 @@ class SimulatedNodes:
         await self._client.patch(Pod, pod.name, patch, pod.namespace, format="strategic", subresource="status")
 
     async def run(self) -> None:
-        """Beat, and act on what changes, until cancelled."""
+        """Send heartbeats and handle pod changes until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self.keep_beating())
             while True:
@@ -135,7 +135,7 @@ class SimulatedNodes:
                     await self.act(pod)
 
     async def keep_beating(self) -> None:
-        """Let heartbeats come, until cancelled."""
+        """Send heartbeats until cancelled."""
         while True:
             self.beat()
             await asyncio.sleep(BEAT_S)

@@ -1,8 +1,7 @@
-"""The subprocess of one simulation: it holds a copy of the cluster and serves one caller's requests against it.
+"""The subprocess of one simulation. It holds a copy of the cluster, and serves one caller's requests.
 
-First the copy comes to rest by itself, so that what is under way in the cluster is not taken for a consequence of what
-the caller does. Then requests are answered one after the other. Between two of them no time passes. The process ends
-with its standard input.
+The copy first settles, so that changes already in progress are not attributed to the caller. Requests are then served
+one at a time, and no simulated time passes between them. The process exits when its standard input closes.
 """
 
 from __future__ import annotations
@@ -67,7 +66,7 @@ class Simulation:
         self._refused: dict[tuple[str, ...], forecast.Thing] = {}
 
     async def begin(self, chunks: Iterator[bytes]) -> None:
-        """Load the state, and let it come to rest."""
+        """Load the state, and let it settle."""
         cluster = self.cluster
         first = next(chunks, None)
         if first is None:
@@ -108,7 +107,7 @@ class Simulation:
         self._kinds_before = tuple(self.cluster.context.registry.resources)
 
     async def answer(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
-        """Answer one request; a refusal is sent as an answer, too."""
+        """Serve one request. An ApiError becomes an error response."""
         try:
             match request.WhichOneof("request"):
                 case "call":
@@ -126,7 +125,7 @@ class Simulation:
             return pb.SimulationResponse(error=error.to_proto())
 
     async def _call(self, method: str, data: bytes) -> Message:
-        """A method of the objects' service, as the caller. Raises ApiError."""
+        """Call a method of the Objects service with the caller's permissions. Raises ApiError."""
         if method not in METHODS:
             raise ApiError("MethodNotAllowed", f"the service Objects has no method {method!r}")
         try:
@@ -134,22 +133,24 @@ class Simulation:
         except DecodeError as error:
             raise bad_request(f"{method}: {error}") from None
         if method == "Watch":
-            return await self._watched(request)
+            return await self._next_events(request)
         try:
             answer: Message = await self._transport.unary("Objects", method, request)
         except ApiError as error:
             if method in WRITES:
-                self._note(method, request, [error])
+                self._track_rejections(method, request, [error])
             raise
         if isinstance(answer, objects_pb2.BatchResponse):
-            errors = [ApiError.from_proto(one.error) if one.HasField("error") else None for one in answer.results]
-            self._note(method, request, errors)
+            errors = [
+                ApiError.from_proto(result.error) if result.HasField("error") else None for result in answer.results
+            ]
+            self._track_rejections(method, request, errors)
         elif method in WRITES:
-            self._note(method, request, [None])
+            self._track_rejections(method, request, [None])
         return answer
 
-    def _note(self, method: str, request: Any, errors: list[ApiError | None]) -> None:
-        """Remember what was refused, until it no longer is."""
+    def _track_rejections(self, method: str, request: Any, errors: list[ApiError | None]) -> None:
+        """Remember each object's rejected write, until a write to that object succeeds."""
         kinds = self.cluster.context.registry
         for (attributes, _), error in zip(
             attributes_of(method, request, self._start.caller, kinds), errors, strict=False
@@ -167,15 +168,15 @@ class Simulation:
                     reason=error.message,
                 )
 
-    async def _watched(self, request: objects_pb2.WatchRequest) -> objects_pb2.WatchResponse:
-        """The next events of a watch; watching lets time pass. Raises ApiError Expired when nothing changes any more."""
+    async def _next_events(self, request: objects_pb2.WatchRequest) -> objects_pb2.WatchResponse:
+        """Advance the clock until a watch has events. Raises ApiError Expired if nothing changes any more."""
         request.bookmarks = False
         while True:
             synced = objects_pb2.WatchResponse(revision=self.cluster.store.revision, synced=True)
-            news: Any = self._transport.stream("Objects", "Watch", request)
+            stream: Any = self._transport.stream("Objects", "Watch", request)
             with suppress(TimeoutError):
-                async with asyncio.timeout(DRAIN_S), aclosing(news):
-                    async for response in news:
+                async with asyncio.timeout(DRAIN_S), aclosing(stream):
+                    async for response in stream:
                         synced.events.extend(response.events)
                         synced.revision = max(synced.revision, response.revision)
             if synced.events or not request.revision:
@@ -184,7 +185,7 @@ class Simulation:
                 raise ApiError("Expired", "the simulation has finished: there will be no more changes")
 
     def _kill(self, names: Any) -> None:
-        """Nodes fall silent. Raises ApiError."""
+        """Stop the agents of these nodes. Raises ApiError."""
         context = self.cluster.context
         nodes = context.registry.find(kind="Node")
         for name in names:
@@ -214,40 +215,40 @@ class Simulation:
 
 
 def _is_alive(node: dict[str, Any]) -> bool:
-    """Whether a node's agent was heard from lately."""
+    """Return whether a node's agent has reported recently."""
     conditions = node.get("status", {}).get("conditions", ())
-    return any(one["type"] == "Ready" and one["status"] != "Unknown" for one in conditions)
+    return any(condition["type"] == "Ready" and condition["status"] != "Unknown" for condition in conditions)
 
 
 def _startable(pods: list[bytes]) -> Any:
-    """Whether a pod will start: not if those with one of its images cannot now."""
-    fine: set[str] = set()
+    """Return a predicate for whether a pod will start. It will not if one of its images currently only fails."""
+    working: set[str] = set()
     failing: set[str] = set()
     for value in pods:
         pod = registry.decode_stored(value)
-        images = {one["name"]: one.get("image", "") for one in pod["spec"]["containers"]}
+        images = {container["name"]: container.get("image", "") for container in pod["spec"]["containers"]}
         for status in pod.get("status", {}).get("containerStatuses", ()):
             waiting = status.get("state", {}).get("waiting") or {}
             if status.get("ready"):
-                fine.add(images.get(status["name"], ""))
+                working.add(images.get(status["name"], ""))
             elif waiting.get("reason") in CANNOT_START:
                 failing.add(images.get(status["name"], ""))
-    hopeless = failing - fine
+    broken = failing - working
 
     def starts(pod: Pod) -> bool:
-        return not any(container.image in hopeless for container in pod.spec.containers)
+        return not any(container.image in broken for container in pod.spec.containers)
 
     return starts
 
 
 def _frames(stream: IO[bytes]) -> Iterator[bytes]:
-    """Frames up to an empty one."""
+    """Yield frames until an empty frame."""
     while frame := read_frame(stream):
         yield frame
 
 
 def _limit(start: Start) -> None:
-    """Let the system end this process when it takes too much."""
+    """Limit this process's priority, CPU time and memory."""
     with suppress(PermissionError):  # systemd's `SystemCallFilter=~@resources` forbids even lowering the priority
         os.nice(0 if start.undo else NICENESS)  # an undo must not starve on a busy host
     limits.setrlimit(limits.RLIMIT_CORE, (0, 0))
@@ -271,14 +272,14 @@ def main() -> None:
 
 
 def _serve(start: Start, source: IO[bytes], answers: IO[bytes]) -> None:
-    """Raises EOFError at the end."""
+    """Serve requests until the input ends, and then raise EOFError."""
     clock = ManualClock(start.now)
     loop = SimulatedLoop(clock)
 
-    async def made() -> Simulation:
+    async def create_simulation() -> Simulation:
         return Simulation(start, clock)
 
-    simulation = loop.run_until_complete(made())
+    simulation = loop.run_until_complete(create_simulation())
     if start.undo:
         write_frame(answers, msgspec.json.encode(loop.run_until_complete(simulation.forecast_undo(_frames(source)))))
     else:

@@ -1,12 +1,11 @@
 """`steer replay`: runs the controllers and the scheduler again on the state recorded in a bug report.
 
-The report's writes happen again, each at its time. The real controllers and the scheduler follow them as they did in the
-cluster and decide; but what they decide is noted instead of done, because the log says what was done. A decision depends on
-the file alone: on what happened, and the times at which it did. So it comes out byte for byte the same on every machine, and
-in a debugger, as often as one likes.
+The report's writes are committed again at their recorded times. The controllers and the scheduler react as they did in
+the cluster, but their writes are only recorded. These decisions depend on nothing but the file, so they are identical
+on every machine and in a debugger.
 
-Each write that a controller made in the cluster is marked with whether the replay decides it again. One that is not was
-made by another version, or by what is not in the log: measurements of pods, answers of webhooks and drivers.
+Each write that a controller made in the cluster is compared with the decisions. A write that is not reproduced came
+from another version, or depended on data outside the log, such as pod metrics or responses of webhooks and drivers.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ STEP_S: Final = 1e-5  # on the replay's clock: time for all controllers to make 
 AFTER_S: Final = 1.0  # after the last write
 EVENTS: Final = "/core/events/"
 ALWAYS_ALLOWED_BYTES: Final = 64 << 20  # to which any report may expand; its records are held in memory
-WRITES_SHOWN: Final = 20  # writes that are not decided again
+WRITES_SHOWN: Final = 20  # of the writes that were not reproduced
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +62,7 @@ class Decision:
     document: str
 
     def line(self) -> str:
-        """As JSON, always in the same form."""
+        """Return the decision as canonical JSON."""
         return registry.text(
             [self.revision, self.actor, self.verb, self.resource, self.namespace, self.name, self.document]
         )
@@ -71,7 +70,7 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """A write of the log that a controller or the scheduler made. `node`: where a pod was bound to."""
+    """A write that a controller or the scheduler made in the cluster. `node` is set for a pod's binding."""
 
     revision: int
     actor: str
@@ -90,10 +89,10 @@ class Written:
 
 
 class Replay:
-    """One report, and what is decided about it."""
+    """A report, and the decisions of its replay."""
 
     def __init__(self, file: Path) -> None:
-        """Raises ValueError: it is no report, is damaged, or expands too much."""
+        """Load a report. Raises ValueError if the file is not a report, is damaged, or expands too much."""
         self.decisions: list[Decision] = []
         self.written: list[Written] = []
         try:
@@ -105,17 +104,19 @@ class Replay:
                         "Steersman"
                     )
                 state, records = snapshot.read(_frames(stream))
-                found = list(records)
+                all_records = list(records)
         except (OSError, EOFError, StoreError, msgspec.DecodeError) as error:
             raise ValueError(f"{file} is not a report from `steer report`, or is truncated: {error}") from None
         except ValueError as error:
             raise ValueError(f"cannot read {file}: {error}") from None
-        self._base, self._history = found[: state.base], found[state.base :]
+        self._base, self._history = all_records[: state.base], all_records[state.base :]
         self.revision = state.revision
-        self._began = max((record[7] for record in self._base), default=found[0][7] if found else state.time)
+        self._began = max(
+            (record[7] for record in self._base), default=all_records[0][7] if all_records else state.time
+        )
 
     def run(self, stop_at: int = 0) -> None:
-        """Let it happen again; with `stop_at` a debugger takes over just before that revision."""
+        """Replay the report. With `stop_at`, enter the debugger just before that revision."""
         clock = ManualClock(to_datetime(self._began))
         loop = SimulatedLoop(clock)
         loop.run_until_complete(self._run(clock, stop_at))
@@ -123,7 +124,9 @@ class Replay:
 
     async def _run(self, clock: ManualClock, stop_at: int) -> None:
         cluster = SimulatedCluster(
-            clock=clock, settings=self.header.settings, transport=lambda local: _RecordingTransport(local, self._note)
+            clock=clock,
+            settings=self.header.settings,
+            transport=lambda local: _RecordingTransport(local, self._record_decision),
         )
         since = self.header.since
         start = snapshot.Header(since, since, self._began, len(self._base), 0)
@@ -137,13 +140,13 @@ class Replay:
             await cluster.pause(max(wait.total_seconds(), STEP_S))
             if revision == stop_at:
                 breakpoint()  # noqa: T100 - what the user asked for: set breakpoints in control/controllers, then continue
-            self._remember(records)
+            self._record_writes(records)
             await cluster.store.commit([_txn(records)])
         await cluster.pause(AFTER_S)
         await cluster.stop()
 
     def _follow_nodes(self, clock: ManualClock) -> None:
-        """Agents' heartbeats are not in the log; that a node was called lost is, and when it reported again."""
+        """Derive the agents' heartbeats, which are not in the log, from the nodes' Ready conditions."""
         loop, now = asyncio.get_running_loop(), clock.now()
         nodes = self._cluster.nodes
         grace = self.header.settings.node_lease_s + nodelifecycle.MARGIN_S + nodelifecycle.CHECK_SLACK_S
@@ -152,7 +155,7 @@ class Replay:
                 continue
             node = registry.decode_stored(value)
             name, conditions = node["metadata"]["name"], node.get("status", {}).get("conditions", ())
-            ready = next((one["status"] for one in conditions if one["type"] == "Ready"), "")
+            ready = next((condition["status"] for condition in conditions if condition["type"] == "Ready"), "")
             at = max((to_datetime(time) - now).total_seconds(), 0.0)
             if ready == "Unknown":
                 if actor == nodelifecycle.NAME or not at:
@@ -160,8 +163,8 @@ class Replay:
             else:
                 loop.call_later(at, nodes.alive.add, name)
 
-    def _remember(self, records: Sequence[snapshot.Record]) -> None:
-        """Note what controllers wrote in the cluster."""
+    def _record_writes(self, records: Sequence[snapshot.Record]) -> None:
+        """Record the writes that controllers made in the cluster."""
         actors = {runtime.name for runtime in self._cluster.controllers.runtimes} | {scheduler.NAME}
         prefixes = {resource.prefix: resource for resource in self._cluster.context.registry.resources}
         for key, value, _, revision, deleted, actor, _, _ in records:
@@ -172,12 +175,13 @@ class Replay:
             node = ""
             before = self._cluster.store.peek(key)
             if actor == scheduler.NAME and resource.kind == "Pod" and not deleted and before is not None:
-                was, now = (registry.decode_stored(one)["spec"].get("nodeName", "") for one in (before.value, value))
-                node = now if not was else ""
+                old_node, new_node = (
+                    registry.decode_stored(version)["spec"].get("nodeName", "") for version in (before.value, value)
+                )
+                node = new_node if not old_node else ""
             self.written.append(Written(revision, actor, resource.qualified, namespace, name, node))
 
-    def _note(self, method: str, request: Any) -> None:
-        """Note a decision."""
+    def _record_decision(self, method: str, request: Any) -> None:
         kinds = self._cluster.context.registry
         for attributes, body in attributes_of(method, request, self._cluster.caller, kinds):
             if attributes.resource == "events":
@@ -193,20 +197,20 @@ class Replay:
             self.decisions.append(Decision(revision, actor, verb, qualified, attributes.namespace, name, document))
 
     def transcript(self) -> str:
-        """All decisions, a line each. Those at one revision are independent of each other, and are listed in
-        alphabetical order.
-        """
-        return "".join(f"{line}\n" for _, line in sorted((one.revision, one.line()) for one in self.decisions))
+        """Return one line for each decision. Decisions at the same revision are independent, and sorted alphabetically."""
+        return "".join(
+            f"{line}\n" for _, line in sorted((decision.revision, decision.line()) for decision in self.decisions)
+        )
 
     def others(self) -> list[Written]:
-        """Writes that controllers made in the cluster, and that are not decided again."""
-        made: dict[tuple[str, str], list[Decision]] = {}
+        """Return the controllers' writes that the replay did not reproduce."""
+        decisions: dict[tuple[str, str], list[Decision]] = {}
         for decision in self.decisions:
-            made.setdefault((decision.actor, decision.resource), []).append(decision)
+            decisions.setdefault((decision.actor, decision.resource), []).append(decision)
         return [
-            one
-            for one in self.written
-            if not any(one.is_decided(decision) for decision in made.get((one.actor, one.resource), ()))
+            write
+            for write in self.written
+            if not any(write.is_decided(decision) for decision in decisions.get((write.actor, write.resource), ()))
         ]
 
 
@@ -216,7 +220,7 @@ def _frames(stream: IO[bytes]) -> Iterator[bytes]:
 
 
 def _txn(records: Sequence[snapshot.Record]) -> Txn:
-    """The writes of one revision, as they were."""
+    """Rebuild the transaction of one revision."""
     _, _, _, _, _, actor, observed, _ = records[0]
     ops = tuple(
         Delete(key, None, value or None) if deleted else Put(key, value)
@@ -226,11 +230,11 @@ def _txn(records: Sequence[snapshot.Record]) -> Txn:
 
 
 class _RecordingTransport:
-    """`steersman.transport.Transport`: reads are answered; writes are noted, and answered as if they were done."""
+    """A `steersman.transport.Transport` that serves reads, and records writes instead of executing them."""
 
-    def __init__(self, local: LocalTransport, note: Any) -> None:
+    def __init__(self, local: LocalTransport, record_decision: Any) -> None:
         self._local = local
-        self._note = note
+        self._record_decision = record_decision
         self.stream, self.duplex, self.close = local.stream, local.duplex, local.close
 
     async def unary(
@@ -240,11 +244,11 @@ class _RecordingTransport:
             answer = pb.BatchResponse()
             for write in request.writes:
                 which = write.WhichOneof("write")
-                self._note(WRITES[which], getattr(write, which))
+                self._record_decision(WRITES[which], getattr(write, which))
                 answer.results.add(response=_DONE)
             return answer
         if method in WRITES.values():
-            self._note(method, request)
+            self._record_decision(method, request)
             return _DONE
         return await self._local.unary(service, method, request, timeout=timeout, idempotent=idempotent)
 
@@ -253,7 +257,7 @@ _DONE: Final = pb.WriteResponse(outcome=pb.WriteResponse.CHANGED, object=pb.Obje
 
 
 def main() -> None:
-    """`steer replay` starts it with the file, what is to be printed (text, json or decisions) and the revision to stop at."""
+    """Run `steer replay`. The arguments are the file, the output (text, json or decisions) and the revision to stop at."""
     name, output, stop_at = sys.argv[1:]
     file = Path(name)
     try:
@@ -273,7 +277,7 @@ def main() -> None:
             "decisions": len(report.decisions),
             "digest": f"sha256:{digest}",
             "written": len(report.written),
-            "others": [msgspec.to_builtins(one) for one in others],
+            "others": [msgspec.to_builtins(write) for write in others],
         }
         print(json.dumps(summary, indent=2))
     else:
@@ -282,16 +286,16 @@ def main() -> None:
 
 def _report_lines(report: Replay, digest: str, others: Sequence[Written]) -> Iterator[str]:
     yield (f"revisions {report.header.since + 1} to {report.revision} of version {report.header.version}")
-    for actor, count in sorted(Counter(one.actor for one in report.decisions).items()):
+    for actor, count in sorted(Counter(decision.actor for decision in report.decisions).items()):
         yield (f"  {actor}: {count} decisions")
     yield (f"digest of all decisions (identical on every machine): sha256:{digest}")
     same = len(report.written) - len(others)
     yield (f"the replay reproduced {same} of the {len(report.written)} writes that they made in the cluster")
-    for one in others[:WRITES_SHOWN]:
-        place = f" on {one.node}" if one.node else ""
+    for write in others[:WRITES_SHOWN]:
+        place = f" on {write.node}" if write.node else ""
         yield (
-            f"  not reproduced: {one.actor} wrote {one.resource} {one.namespace}/{one.name}{place} at revision "
-            f"{one.revision}"
+            f"  not reproduced: {write.actor} wrote {write.resource} {write.namespace}/{write.name}{place} at revision "
+            f"{write.revision}"
         )
     if len(others) > WRITES_SHOWN:
         yield (f"  and {len(others) - WRITES_SHOWN} more: use -o json to list them")

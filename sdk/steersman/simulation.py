@@ -6,8 +6,8 @@
     for pod in forecast.pending:
         print(pod.name, pod.reason)
 
-The copy has a clock of its own: minutes pass there in a moment, whenever somebody waits or watches. Its client has all
-methods that read and write objects. Nothing reaches the cluster.
+The copy has a simulated clock, which advances whenever you wait or watch. Its client can read and write objects, and
+never affects the real cluster.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class SimulatedTransport:
         self._turn = asyncio.Lock()
 
     async def ask(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
-        """One request, after those before it. Raises ApiError."""
+        """Send a request after all earlier requests have finished. Raises ApiError."""
         async with self._turn:
             await self._stream.send(request)
             response: pb.SimulationResponse | None = await self._stream.receive()
@@ -97,9 +97,7 @@ class SimulatedTransport:
         return GetMessageClass(METHODS[method].output_type).FromString(answer)
 
     async def stream(self, service: str, method: str, request: Any) -> AsyncIterator[Any]:
-        """Each read lets time pass until there is an event; it ends with ApiError Expired when nothing
-        changes any more.
-        """
+        """Advance the clock until each next event. Raises ApiError Expired when nothing changes any more."""
         if (service, method) != ("Objects", "Watch"):
             _raise_unsupported(service, method)
         resumed = objects.WatchRequest()
@@ -113,7 +111,7 @@ class SimulatedTransport:
         _raise_unsupported(service, method)
 
     async def close(self) -> None:
-        """The context ends the copy."""
+        """Do nothing: the simulation ends with its context manager."""
 
 
 def _raise_unsupported(service: str, method: str) -> NoReturn:

@@ -1,4 +1,4 @@
-"""Conditions of a status: Kubernetes' rules for replacing one (lastTransitionTime moves only with the status)."""
+"""Status conditions. As in Kubernetes, lastTransitionTime changes only when a condition's status changes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from steersman.types.meta import Condition
 
 
 def find(conditions: Iterable[Condition], kind: str) -> Condition | None:
-    """The condition of that type, or None."""
+    """Return the condition of this type, or None."""
     return next((c for c in conditions if c.type == kind), None)
 
 
@@ -25,9 +25,9 @@ def build(
     *,
     updated: bool = False,
 ) -> Condition:
-    """The condition as it should be; the present one when nothing about it changes.
+    """Build a condition, or return the existing condition if it is unchanged.
 
-    With `updated` it carries lastUpdateTime, as a Deployment's conditions do.
+    `updated` adds lastUpdateTime, as a Deployment's conditions have it.
     """
     old = find(conditions, kind)
     if old is not None and (old.status, old.reason, old.message) == (status, reason, message):
@@ -45,17 +45,17 @@ def build(
 
 
 def put(conditions: Sequence[Condition], new: Condition) -> tuple[Condition, ...]:
-    """The conditions with `new` in its type's place, or at the end."""
+    """Replace the condition of the same type with `new`, or append `new`."""
     if any(c.type == new.type for c in conditions):
         return tuple(new if c.type == new.type else c for c in conditions)
     return (*conditions, new)
 
 
 def drop(conditions: Sequence[Condition], kind: str) -> tuple[Condition, ...]:
-    """The conditions without that type."""
+    """Remove the condition of this type."""
     return tuple(c for c in conditions if c.type != kind)
 
 
 def documents(conditions: Iterable[Condition]) -> list[dict[str, Any]]:
-    """The conditions as documents, ready to be written."""
+    """Convert conditions to JSON documents."""
     return [c.to_dict() for c in conditions]

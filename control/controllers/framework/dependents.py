@@ -1,8 +1,6 @@
-"""The objects of one kind that are controlled by objects of another: the pods of ReplicaSets, the ReplicaSets of
-Deployments.
+"""Finds and watches an owner's dependents, such as the pods of a ReplicaSet.
 
-What controller-runtime calls `Owns`, with adoption: an object without a controller concerns every owner that could take
-it.
+This is controller-runtime's `Owns` with adoption: a change to an orphan enqueues every owner that could adopt it.
 """
 
 from __future__ import annotations
@@ -22,8 +20,8 @@ class Dependents(Generic[K]):
     """An index of the cached objects of one kind by the object that controls them.
 
     Args:
-    kind: the dependents' kind.
-    owners: the cache of the objects that control them; each has a `spec.selector`.
+        kind: The dependents' kind.
+        owners: The cache of their owners.
     """
 
     def __init__(self, context: ControllerContext, kind: type[K], owners: Cache[Any]) -> None:
@@ -31,21 +29,21 @@ class Dependents(Generic[K]):
         self._owners = owners
 
     def controlled_by(self, uid: str) -> list[K]:
-        """What the object with that uid controls; by name."""
+        """Return the dependents of the owner with this UID, sorted by name."""
         return sorted(self.cache.by_index("owner", uid), key=lambda obj: obj.name)
 
     def of(self, owner: Any) -> tuple[K, ...]:
-        """What `owner` controls, and what it could adopt; by name."""
-        found = (*self.cache.by_index("owner", owner.uid), *self.without_controller(owner))
-        return tuple(sorted(found, key=lambda obj: obj.name))
+        """Return the owner's dependents and the orphans that it could adopt, sorted by name."""
+        candidates = (*self.cache.by_index("owner", owner.uid), *self.without_controller(owner))
+        return tuple(sorted(candidates, key=lambda obj: obj.name))
 
     def without_controller(self, owner: Any) -> list[K]:
-        """What `owner` could adopt."""
+        """Return the orphans that `owner` could adopt."""
         selector = selector_of(owner)
         return [obj for obj in self.cache.by_index("orphan", owner.namespace) if selector.matches(obj.metadata.labels)]
 
     def watch(self, enqueue: Enqueue) -> None:
-        """Enqueue the controller of each dependent that changes; for a dependent without one, the owners that could adopt it."""
+        """Enqueue the owner of each changed dependent. For an orphan, enqueue the owners that could adopt it."""
         kind = self._owners.kind
 
         def changed(old: K | None, new: K | None) -> None:
@@ -67,17 +65,17 @@ class Dependents(Generic[K]):
 
 
 def selector_of(owner: Any) -> Selector:
-    """The selector of a workload: a ReplicationController's is a plain map of labels, a CronJob has none and adopts nothing."""
+    """Return a workload's selector. A ReplicationController has a plain label map, and a CronJob selects nothing."""
     selector = getattr(owner.spec, "selector", None)
     return from_labels(selector) if isinstance(selector, dict) else from_label_selector(selector)
 
 
 def controller_uid(obj: KubeObject) -> tuple[str, ...]:
-    """The index "owner": by the uid of the controlling owner."""
+    """Index an object by the UID of its controller."""
     controller = obj.metadata.controller
     return (controller.uid,) if controller is not None else ()
 
 
 def _orphan(obj: KubeObject) -> tuple[str, ...]:
-    """The index "orphan": what has no controller, by its namespace."""
+    """Index an object without a controller by its namespace."""
     return () if obj.metadata.controller is not None else (obj.namespace,)

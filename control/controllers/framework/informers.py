@@ -1,8 +1,8 @@
-"""The kinds that the cluster serves, each with the one cache that all controllers share.
+"""One shared cache for each kind that the cluster serves.
 
-A controller asks for the cache of a kind when it is made, and says by which view it reads it. Of all other kinds only
-metadata is kept, and of most objects not even that: what has owners, finalizers or a deletion timestamp is all that
-garbage collection and namespace deletion need to see. Custom kinds come and go while the controllers run.
+A controller's constructor requests the caches that it needs, each with a view class. For all other kinds, only the
+metadata of objects with owners, finalizers or a deletion timestamp is cached. That is enough for garbage collection and
+namespace deletion. Custom kinds are added and removed while the controllers run.
 """
 
 from __future__ import annotations
@@ -23,13 +23,12 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-RETRY_S: Final = 1.0  # before the cache of a custom kind that ended is started again
+RETRY_S: Final = 1.0  # before the failed cache of a custom kind is restarted
 
 K = TypeVar("K", bound=KubeObject)
 Keep = Callable[[pb.Object], bool]
 
-# Appears in the documents of all objects that garbage collection looks at. A user's string that looks like one of these
-# does no harm: the object is just cached needlessly.
+# Matches every object that garbage collection needs. A false match only caches an object needlessly.
 _collectable: Final = re.compile(b'"(?:ownerReferences|finalizers|deletionTimestamp)":').search
 
 
@@ -38,9 +37,9 @@ class Informer:
     """A kind and its cache.
 
     Attributes:
-        kind: as intents name it, "apps/v1/Deployment".
-        name: "Deployment".
-        resource: the plural that users and error messages use.
+        kind: The name that intents use, such as "apps/v1/Deployment".
+        name: The bare kind, such as "Deployment".
+        resource: The plural that users and error messages use.
     """
 
     kind: str
@@ -59,7 +58,7 @@ class Informers:
         self._entropy = entropy
         self._served: dict[str, pb.KindInfo] = {}
         self._informers: dict[str, Informer] = {}
-        self._kept: dict[str, list[Keep]] = {}
+        self._keep_filters: dict[str, list[Keep]] = {}
         self._subscribers: list[Callable[[Informer], None]] = []
         self._by_group: dict[tuple[str, str], Informer] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
@@ -69,22 +68,22 @@ class Informers:
         return iter(tuple(self._informers.values()))
 
     def get(self, kind: str) -> Informer | None:
-        """The informer of "apps/v1/Deployment"."""
+        """Return the informer of a kind such as "apps/v1/Deployment"."""
         return self._informers.get(kind)
 
     def find(self, group: str, name: str) -> Informer | None:
-        """The informer of a kind, whichever of its versions is served here."""
+        """Return the informer of a kind, whatever its version."""
         return self._by_group.get((group, name))
 
     @property
     def caches(self) -> dict[str, Cache[Any]]:
-        """By the kind's name alone; if several kinds share a name, the built-in one wins."""
-        return {one.name: one.cache for one in reversed(self._informers.values())}
+        """The caches by bare kind. If several kinds share a name, the built-in kind wins."""
+        return {informer.name: informer.cache for informer in reversed(self._informers.values())}
 
-    # --- for controllers that are being made ---
+    # --- for controllers' constructors ---
 
     def cache(self, view: type[K], **indexes: Index[K]) -> Cache[K]:
-        """The cache of a kind, whose objects are read as `view`."""
+        """Return the cache that decodes a kind as `view`, and add `indexes` to it."""
         kind = f"{view.API_VERSION}/{view.KIND}"
         informer = self._informers.get(kind) or self._add(self._served[kind], view)
         cache: Cache[K] = informer.cache
@@ -97,9 +96,9 @@ class Informers:
         return cache
 
     def metadata(self, kind: str, keep: Keep) -> Cache[PartialObject]:
-        """The cache of the metadata of a kind ("v1/Secret"), with the objects that `keep` names, too."""
+        """Return the metadata cache of a kind such as "v1/Secret", and make it include the objects that match `keep`."""
         informer = self._informers.get(kind) or self._add(self._served[kind])
-        self._kept[kind].append(keep)
+        self._keep_filters[kind].append(keep)
         cache: Cache[PartialObject] = informer.cache
         return cache
 
@@ -121,7 +120,7 @@ class Informers:
         }
 
     def add_others(self) -> None:
-        """Make the caches of the kinds that no controller asked for."""
+        """Create the caches of the kinds that no controller requested."""
         for kind, info in self._served.items():
             if kind not in self._informers:
                 self._add(info)
@@ -135,7 +134,7 @@ class Informers:
         self._started = True
 
     async def follow(self, group: asyncio.TaskGroup, changed: Callable[[], asyncio.Event]) -> None:
-        """Look at custom kinds as they come, and no longer when they are gone.
+        """Start and stop caches as custom kinds are added and removed.
 
         `changed` returns an event that is set at the next such change.
         """
@@ -158,9 +157,7 @@ class Informers:
         self._running[informer.kind] = task
 
     async def _keep_running(self, informer: Informer) -> None:
-        """Run a cache. When a custom kind is removed, only its cache ends, unless all caches are still waiting for
-        their first sync.
-        """
+        """Run a cache. After startup, a failed metadata cache is restarted, because its kind may have been removed."""
         while True:
             try:
                 await informer.cache.run()
@@ -172,10 +169,10 @@ class Informers:
 
     def _add(self, info: pb.KindInfo, view: type[KubeObject] | None = None) -> Informer:
         kind = f"{info.api_version}/{info.kind}"
-        kept = self._kept.setdefault(kind, [])
+        keep_filters = self._keep_filters.setdefault(kind, [])
 
         def skip(obj: pb.Object) -> bool:
-            return _collectable(obj.json) is None and not any(keep(obj) for keep in kept)
+            return _collectable(obj.json) is None and not any(keep(obj) for keep in keep_filters)
 
         cache: Cache[Any] = GuardedCache(
             self._client,
@@ -192,12 +189,12 @@ class Informers:
 
 
 def _owners(obj: KubeObject) -> list[str]:
-    """The index "owners": by the uid of every owner."""
+    """Index an object by the UID of each owner."""
     return [ref.uid for ref in obj.metadata.owner_references]
 
 
 def _metadata_view(info: pb.KindInfo) -> type[PartialObject]:
-    """A view of a kind's metadata."""
+    """Create a view class that has only a kind's metadata."""
 
     class Metadata(PartialObject, frozen=True):
         API_VERSION: ClassVar[str] = info.api_version

@@ -1,8 +1,7 @@
-"""Which objects belong to which controller: references, adoption, release.
+"""Owner references, and the adoption and release of dependents.
 
-An object has at most one controlling owner. A controller adopts an object without one whose labels its selector
-matches, and releases one of its own that its selector no longer matches. Both are patches with the uid as a
-precondition.
+An object has at most one controller. An owner adopts the orphans that match its selector, and releases the dependents
+that no longer match. Both are patches with the UID as a precondition.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ K = TypeVar("K", bound=KubeObject)
 
 
 def controller_reference(owner: KubeObject) -> dict[str, Any]:
-    """The ownerReferences entry of what `owner` creates."""
+    """Return the ownerReferences entry for the objects that `owner` creates."""
     return {
         "apiVersion": owner.API_VERSION,
         "kind": owner.KIND,
@@ -30,7 +29,7 @@ def controller_reference(owner: KubeObject) -> dict[str, Any]:
 
 
 def is_kind(reference: OwnerReference, kind: type[KubeObject]) -> bool:
-    """Whether a reference names an object of a kind, in whichever version."""
+    """Return whether a reference points to this kind, in any version."""
     if reference.kind != kind.KIND:
         return False
     return reference.api_version.rpartition("/")[0] == kind.API_VERSION.rpartition("/")[0]
@@ -45,10 +44,10 @@ def controlled_by(obj: KubeObject, owner: KubeObject) -> bool:
 def claim(
     owner: KubeObject, selector: Selector, candidates: Iterable[K], plan: Plan, *, finalizer: str = ""
 ) -> list[K]:
-    """The candidates that belong to `owner`, after the adoptions and releases that are added to `plan`.
+    """Add adoptions and releases to `plan`, and return the candidates that then belong to `owner`.
 
-    `finalizer` is put on what is adopted and taken from what is released.
-    An owner that is being deleted adopts and releases nothing; an object that is being deleted is not adopted.
+    `finalizer` is added on adoption and removed on release. A terminating owner neither adopts nor releases, and a
+    terminating object is not adopted.
     """
     claimed = []
     for obj in candidates:

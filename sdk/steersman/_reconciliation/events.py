@@ -1,10 +1,9 @@
-"""Events: what controllers report to users about objects, counted and rate limited.
+"""Records Kubernetes events, with deduplication and rate limits.
 
-`record` only notes; `flush` writes what was noted in one batch. The same event about the same object again raises the
-count of the one that exists. More than `SIMILAR` different messages of one reason about one object are recorded as one
-event "(combined from similar events)". Each object has a budget of Normal events and one of Warning events, so that
-routine events never crowd out a warning. What is over a budget is dropped and counted. Events
-are best effort: a write that fails is dropped, and nothing waits for it.
+`record` queues an event, and `flush` writes the queue in batches. A repeated event increases the count of the existing
+Event object. After `SIMILAR` different messages with one reason for one object, further messages are marked "(combined
+from similar events)". Each object has separate rate limits for Normal and Warning events, so routine events never crowd
+out a warning. An event that exceeds the limit, or whose write fails, is dropped and counted.
 """
 
 from __future__ import annotations
@@ -27,12 +26,12 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-SERIES_CACHE_SIZE = 4096  # series kept in memory; a forgotten one begins again with count 1
+SERIES_CACHE_SIZE = 4096  # an evicted series starts again with count 1
 SIMILAR = 10  # different messages per object and reason before they are combined (client-go's figure)
 SIMILAR_WINDOW_S = 600.0
 BURST = 25  # events about one object at once, then one per REFILL_S (client-go's figures)
 REFILL_S = 300.0
-PENDING_MAX = 5_000  # events noted but not written; a cluster that stalls longer loses the newest
+PENDING_MAX = 5_000  # further events are dropped while this many are queued
 COALESCE_S = 0.05  # wait this long after the first of a burst, so that it becomes one batch
 BATCH_MAX = 200  # writes per call: about 100 ms of the API's time
 MESSAGE_MAX = 1_024  # bytes the API allows
@@ -42,7 +41,7 @@ RECORDED = Counter("steersman_events_recorded_total", "Events queued for writing
 
 
 class Recorder(Protocol):
-    """Where events go."""
+    """A destination for events."""
 
     def record(
         self,
@@ -56,7 +55,7 @@ class Recorder(Protocol):
 
 
 def reference(obj: KubeObject) -> ObjectReference:
-    """How an event names an object."""
+    """Return the involvedObject of an event about `obj`."""
     return ObjectReference(
         api_version=obj.API_VERSION,
         kind=obj.KIND,
@@ -115,37 +114,37 @@ class EventRecorder:
         *,
         cause: int = 0,
     ) -> None:
-        """Note an event; `kind` is its type, Normal or Warning."""
+        """Queue an event. `kind` is its type, Normal or Warning."""
         now = self._clock.monotonic()
         owner = about.uid or f"{about.kind}/{about.namespace}/{about.name}"
         message = self._combined((owner, kind, reason), message[:MESSAGE_MAX], now)
         key = (owner, kind, reason, message)
         if key not in self._pending:
-            if not self._affordable(f"{owner} {kind}", now):
+            if not self._take_token(f"{owner} {kind}", now):
                 DROPPED.labels(self.component, "rate").inc()
                 return
             if len(self._pending) >= PENDING_MAX:
                 DROPPED.labels(self.component, "backlog").inc()
                 return
         RECORDED.labels(self.component, reason).inc()
-        series = _recent(self._series, key)
+        series = _lru_get(self._series, key)
         if series is None:
-            series = self._series[key] = self._begun(about)
+            series = self._series[key] = self._new_series(about)
         series.count += 1
         self._pending[key] = (about, kind, reason, message, cause)
         self._wake.set()
 
-    def _begun(self, about: ObjectReference) -> _Series:
-        """A series that begins now. Names sort in the order in which the events happened (hexadecimal nanoseconds, as
-        Kubernetes names them): lists are in the order of names, and `kubectl describe` keeps it among events of one
-        second.
+    def _new_series(self, about: ObjectReference) -> _Series:
+        """Start a series. As in Kubernetes, its name ends with the time in hexadecimal nanoseconds.
+
+        Lists are sorted by name, so `kubectl describe` shows the events of one second in the right order.
         """
         now = self._clock.now()
         self._stamp = max(self._stamp + 1, nanoseconds(now))
         return _Series(f"{about.name[:200]}.{self._stamp:016x}", rfc3339(now))
 
     def _combined(self, key: tuple[str, ...], message: str, now: float) -> str:
-        similar = _recent(self._similar, key)
+        similar = _lru_get(self._similar, key)
         if similar is None or now - similar.since > SIMILAR_WINDOW_S:
             similar = self._similar[key] = _Similar(now, set())
         if message in similar.messages or len(similar.messages) < SIMILAR:
@@ -153,8 +152,8 @@ class EventRecorder:
             return message
         return f"(combined from similar events): {message}"[:MESSAGE_MAX]
 
-    def _affordable(self, owner: str, now: float) -> bool:
-        budget = _recent(self._budgets, owner)
+    def _take_token(self, owner: str, now: float) -> bool:
+        budget = _lru_get(self._budgets, owner)
         if budget is None:
             budget = self._budgets[owner] = _Budget(BURST, now)
         budget.tokens = min(BURST, budget.tokens + (now - budget.at) / REFILL_S)
@@ -165,15 +164,16 @@ class EventRecorder:
         return True
 
     async def flush(self) -> int:
-        """Write what was noted; returns how many events."""
+        """Write the queued events, and return their number."""
         self._wake.clear()
         written = 0
         while self._pending:
-            taken = [self._pending.popitem(last=False) for _ in range(min(BATCH_MAX, len(self._pending)))]
+            batch = [self._pending.popitem(last=False) for _ in range(min(BATCH_MAX, len(self._pending)))]
             series = [
-                self._series.get(key) or self._series.setdefault(key, self._begun(noted[0])) for key, noted in taken
+                self._series.get(key) or self._series.setdefault(key, self._new_series(event[0]))
+                for key, event in batch
             ]
-            writes = [self._write(one, *noted) for one, (_, noted) in zip(series, taken, strict=True)]
+            writes = [self._write(event_series, *event) for event_series, (_, event) in zip(series, batch, strict=True)]
             written += len(writes)
             try:
                 results = await self._client.batch(writes)
@@ -182,10 +182,10 @@ class EventRecorder:
                 log.debug("cannot write events: %s", error)
                 self._on_error(error)
                 continue
-            for one, (key, _), result in zip(series, taken, results, strict=True):
+            for event_series, (key, _), result in zip(series, batch, results, strict=True):
                 if result.error is None:
-                    one.stored = True
-                else:  # expired meanwhile, or its namespace is going: the next one starts afresh
+                    event_series.stored = True
+                else:  # the Event has expired, or its namespace is terminating: start a new series next time
                     self._series.pop(key, None)
                     DROPPED.labels(self.component, "refused").inc()
                     self._on_error(result.error)
@@ -217,7 +217,7 @@ class EventRecorder:
         return self._client.create_request(document, namespace, cause=cause)
 
     async def run(self) -> None:
-        """Write events as they are noted, until cancelled."""
+        """Write queued events until cancelled."""
         while True:
             await self._wake.wait()
             await asyncio.sleep(COALESCE_S)
@@ -249,11 +249,11 @@ class MemoryRecorder:
         return [reason for _, _, reason, _ in self.events]
 
 
-def _recent(cache: OrderedDict[Any, Any], key: Any) -> Any:
-    """Look up and mark as used; forgets the least used when there are too many."""
-    found = cache.get(key)
-    if found is not None:
+def _lru_get(cache: OrderedDict[Any, Any], key: Any) -> Any:
+    """Look up an entry of an LRU cache. On a miss in a full cache, evict the oldest entry."""
+    entry = cache.get(key)
+    if entry is not None:
         cache.move_to_end(key)
     elif len(cache) >= SERIES_CACHE_SIZE:
         cache.popitem(last=False)
-    return found
+    return entry

@@ -1,8 +1,7 @@
-"""Intents: the writes that a decision asks for, as data.
+"""Intents describe the writes that a reconciliation asks for.
 
-A decision returns them in a `Result`; the runtime carries out those of many decisions together. They are independent of
-each other: any may fail by itself, so a decision must be right whichever of its intents succeeded. What failed is
-handed to the next decision about the same key as a `Failure`.
+The runtime batches the intents of many `Result`s. Each intent can fail on its own, so a result must be safe whichever
+of its intents succeed. The next reconciliation of the same key receives the `Failure`.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ class RecordEvent:
 
 @dataclass(frozen=True, slots=True)
 class Create:
-    """Create an object. `done` is recorded when it was created, `failed` (with the error added) when it was refused."""
+    """Create an object. The event `done` is recorded on success, and `failed`, with the error appended, on rejection."""
 
     document: dict[str, Any]
     namespace: str = ""
@@ -60,7 +59,7 @@ class Apply:
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """Change parts of an object. With `uid`, only that very object is changed; with `revision`, only as it was seen."""
+    """Patch an object. `uid` and `revision` are optional preconditions."""
 
     kind: Kind
     name: str
@@ -80,7 +79,7 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class UpdateStatus:
-    """Write fields of an object's status; fields that are not named stay, lists are replaced."""
+    """Apply a merge patch to an object's status."""
 
     kind: Kind
     name: str
@@ -95,7 +94,7 @@ class UpdateStatus:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Delete an object: only the one with that uid, and with `revision` only as it was seen. `grace` is in seconds."""
+    """Delete an object. `uid` and `revision` are optional preconditions, and `grace` is in seconds."""
 
     kind: Kind
     name: str
@@ -117,18 +116,18 @@ Intent = Write | RecordEvent
 
 
 def kind_name(kind: Kind) -> str:
-    """ "Pod" of the Pod view, "ConfigMap" of "v1/ConfigMap"."""
+    """Return the bare kind, such as "ConfigMap" for "v1/ConfigMap"."""
     return kind.rpartition("/")[2] if isinstance(kind, str) else kind.KIND
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The result of a decision.
+    """The result of a reconciliation.
 
     Attributes:
-        intents: what to write, in no promised order.
-        requeue_after: seconds after which time alone changes the decision; None: only changes do.
-        reasons: why, one sentence each, for logs.
+        intents: The writes and events. They may be executed in any order.
+        requeue_after: Seconds after which to reconcile again even if nothing changes.
+        reasons: Explanations for the log, one sentence each.
     """
 
     intents: tuple[Intent, ...] = ()
@@ -141,7 +140,7 @@ NOTHING = Result()
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """Why the last round's intents for a key did not all succeed; handed to the next decision about it."""
+    """The error of a rejected intent, for the next reconciliation of its key."""
 
     reason: str
     message: str
@@ -155,7 +154,7 @@ class Failure:
 
 @dataclass(slots=True)
 class Plan:
-    """Gathers a decision's intents and reasons while it is being made."""
+    """A builder for a `Result`."""
 
     intents: list[Intent] = field(default_factory=list)
     reasons: list[str] = field(default_factory=list)
@@ -167,7 +166,7 @@ class Plan:
             self.reasons.append(reason)
 
     def again(self, seconds: float) -> None:
-        """Look again after this many seconds, or earlier if asked for before."""
+        """Reconcile again after this many seconds. The shortest requested delay wins."""
         self.requeue_after = seconds if self.requeue_after is None else min(self.requeue_after, seconds)
 
     def result(self) -> Result:

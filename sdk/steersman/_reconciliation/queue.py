@@ -1,8 +1,8 @@
-"""The work queue of a controller: which keys to reconcile, and when.
+"""A controller's work queue, which decides which keys to reconcile and when.
 
-A key is queued at most once, however often it is added; it comes out in the order of its first addition. A key may be
-added for later; the earliest such time counts. Failed keys come back after a back-off that doubles per failure.
-No I/O, no tasks: the runtime asks what is due and how long to wait.
+The queue is FIFO, and holds each key at most once. If a key is added with several delays, the earliest time counts. The
+back-off of a failed key doubles with each failure. The queue does no I/O: the runtime asks which keys are due, and how
+long to wait.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ BACKOFF_MAX_S = 60.0  # a refused object is retried about once a minute: quota m
 
 
 class WorkQueue(Generic[Key]):
-    """Keys with the cause (revision) of the latest change that asks for a look."""
+    """Keys to reconcile. Each has a cause, which is the revision of the latest change that enqueued it."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -33,15 +33,15 @@ class WorkQueue(Generic[Key]):
         self._sequence = 0
 
     def __len__(self) -> int:
-        """Keys that are due now, delayed ones not counted."""
+        """Return the number of ready keys, without the delayed keys."""
         return len(self._ready)
 
     def add(self, key: Key, cause: int = 0) -> None:
-        """Look at `key` now, because of revision `cause`."""
+        """Enqueue `key` because of the change at revision `cause`."""
         self._ready[key] = max(self._ready.get(key, 0), cause)
 
     def add_after(self, key: Key, seconds: float, cause: int = 0) -> None:
-        """Look at `key` after a while, unless an earlier look is planned already."""
+        """Enqueue `key` after a delay, unless it is already scheduled for an earlier time."""
         due = self._clock.monotonic() + max(seconds, 0.0)
         if cause:
             self._causes[key] = max(self._causes.get(key, 0), cause)
@@ -52,7 +52,7 @@ class WorkQueue(Generic[Key]):
         heapq.heappush(self._heap, (due, self._sequence, key))
 
     def retry(self, key: Key, cause: int = 0) -> float:
-        """Look again after the key's back-off; returns its seconds."""
+        """Enqueue `key` after its back-off, and return the delay in seconds."""
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
         delay = min(BACKOFF_FIRST_S * 2.0 ** min(failures, 32), BACKOFF_MAX_S)
@@ -60,11 +60,11 @@ class WorkQueue(Generic[Key]):
         return delay
 
     def forget(self, key: Key) -> None:
-        """The key succeeded: its next failure starts with the shortest back-off."""
+        """Reset the key's back-off after a success."""
         self._failures.pop(key, None)
 
     def take(self, limit: int) -> list[tuple[Key, int]]:
-        """Keys that are due, at most `limit`, each with its cause. They may be added again at once."""
+        """Remove and return up to `limit` due keys, each with its cause."""
         now = self._clock.monotonic()
         while self._heap and self._heap[0][0] <= now:
             due, _, key = heapq.heappop(self._heap)
@@ -74,7 +74,7 @@ class WorkQueue(Generic[Key]):
         return [self._ready.popitem(last=False) for _ in range(min(limit, len(self._ready)))]
 
     def next_delay(self) -> float | None:
-        """Seconds until a key is due: 0.0 now, None never."""
+        """Return the seconds until the next key is due, or None if the queue is empty."""
         if self._ready:
             return 0.0
         while self._heap and self._later.get(self._heap[0][2]) != self._heap[0][0]:
