@@ -330,6 +330,21 @@ steersman.config.read: (path)
 steersman.config.read_text: steersman.texts.read_text
 steersman.config.save: '(cluster, path=None, *, make_current=True)'
 steersman.config.write_atomically: steersman._files.write_atomically
+steersman.controller: module
+steersman.controller.Context: class ()
+steersman.controller.Context.apply: (obj)
+steersman.controller.Context.delete: '(kind, name, namespace=None)'
+steersman.controller.Context.event: '(reason, message, *, warning=False)'
+steersman.controller.Context.get: '(kind, name, namespace=None)'
+steersman.controller.Context.list: '(kind, namespace=None, *, labels='''')'
+steersman.controller.Context.now: property
+steersman.controller.Context.owned: (kind)
+steersman.controller.Context.requeue_after: (seconds)
+steersman.controller.Controller: class ()
+steersman.controller.Controller.finalizer: (function)
+steersman.controller.controller: '(name, kind, *, owns=(), reads=(), namespace='''', labels='''', resync=600.0, workers=8)'
+steersman.controller.manifests: '(*controllers, image, namespace)'
+steersman.controller.run: '(*controllers, cluster='''')'
 steersman.csivolumes: module
 steersman.csivolumes.attachment_name: '(driver, handle, node)'
 steersman.csivolumes.name_on_node: '(driver, handle)'
@@ -873,7 +888,7 @@ steersman.testing.SimulatedCluster.settle: ()
 steersman.testing.SimulatedTransport: steersman.simulation.SimulatedTransport
 steersman.testing.read_frame: steersman.frames.read_frame
 steersman.testing.renamed_names: steersman.deprecation.renamed_names
-steersman.testing.simulated_cluster: '(*, nodes=3, policies=())'
+steersman.testing.simulated_cluster: '(*, nodes=3, policies=(), controllers=())'
 steersman.testing.write_frame: steersman.frames.write_frame
 steersman.texts: module
 steersman.texts.SIZE_LIMIT: value
