@@ -79,11 +79,11 @@ def _event(event: Event, value: bytes | None, previous: KeyValue | None) -> Even
 
 
 class Encoded(NamedTuple):
-    """A document's bytes for the store. If it had to be converted, `shown` has its bytes in the request's version."""
+    """A document's bytes for the store. If it had to be converted, `served` has its bytes in the request's version."""
 
     value: bytes
     splice: int
-    shown: Spliced | None = None
+    served: Spliced | None = None
 
 
 async def to_stored(resource: Resource, document: Document) -> Encoded:

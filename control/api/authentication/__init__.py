@@ -9,6 +9,6 @@ with invalid credentials is refused with 401.
 from __future__ import annotations
 
 from control.api.authentication.authenticator import Authenticator, CredentialError, peer_certificate, unauthorized
-from control.api.authentication.browsers import is_of_another_site
+from control.api.authentication.browsers import is_cross_site
 
-__all__ = ["Authenticator", "CredentialError", "is_of_another_site", "peer_certificate", "unauthorized"]
+__all__ = ["Authenticator", "CredentialError", "is_cross_site", "peer_certificate", "unauthorized"]

@@ -18,7 +18,7 @@ _LOOPBACK_ORIGIN: Final = re.compile(r"http://(127\.0\.0\.1|localhost|\[::1\])(:
 _WATCH_OR_LOG: Final = re.compile(r"/(api/v1|apis/[\w.-]+/\w+)(/namespaces/[\w-]+)?/([\w-]+|pods/\w[\w.-]*/log)(\?.*)?")
 
 
-def is_of_another_site(method: str, target: str, headers: Mapping[str, str]) -> bool:
+def is_cross_site(method: str, target: str, headers: Mapping[str, str]) -> bool:
     """Whether a request was sent by a page from another origin."""
     site = headers.get("Sec-Fetch-Site")
     if site is None:

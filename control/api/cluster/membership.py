@@ -89,8 +89,8 @@ def _quorum_problem(voters: list[MemberStatus], when: str) -> str | None:
         return None
     return (
         f"{when} the cluster would lose quorum: it would need {quorum} of {len(voters)} voters, but only "
-        f"{len(voters) - len(unhealthy)} would be healthy (unhealthy: {', '.join(unhealthy)}). No write could succeed, not even "
-        f"reverting this change. Repair or remove {unhealthy[0]} first"
+        f"{len(voters) - len(unhealthy)} would be healthy (unhealthy: {', '.join(unhealthy)}). No write could "
+        f"succeed, not even reverting this change. Repair or remove {unhealthy[0]} first"
     )
 
 
@@ -124,7 +124,7 @@ class MembershipHandlers:
         response = self._response()
         if self._etcd is not None:
             try:
-                show_etcd(response, await self._etcd.servers())
+                add_etcd_members(response, await self._etcd.servers())
             except StoreError as error:
                 raise from_store(error) from None
         return response
@@ -247,7 +247,7 @@ def member_message(member: MemberStatus, grpc_address: str) -> pb.Member:
     )
 
 
-def show_etcd(response: pb.MembersResponse, servers: Sequence[EtcdServer]) -> None:
+def add_etcd_members(response: pb.MembersResponse, servers: Sequence[EtcdServer]) -> None:
     """Add etcd's members to a response, and count the voters among them: they decide what can be written."""
     response.etcd.extend(
         pb.EtcdMember(

@@ -25,8 +25,8 @@ BODY_LIMIT: Final = 3 << 20  # bytes: Kubernetes' own
 BODY_TIMEOUT_S: Final = 30.0  # for the whole body to arrive: a slow client must not hold a request for ever
 YAML_DEPTH: Final = 100
 YAML_NODES: Final = 2 * VALUE_LIMIT  # keys are nodes too
-YAML_ASIDE: Final = 32 << 10  # bytes: longer YAML takes milliseconds to read, and is read in a thread
-ALIAS_ROOM: Final = 64 << 10  # bytes of JSON that aliases may expand to, in addition to eight times the body
+MAX_INLINE_YAML_BYTES: Final = 32 << 10  # longer YAML takes milliseconds to read, and is read in a thread
+ALIAS_BUDGET_BYTES: Final = 64 << 10  # JSON that aliases may expand to, in addition to eight times the body
 YAML_TYPES: Final = (YAML_TYPE, "application/x-yaml", "text/yaml", "application/vnd.kubernetes.yaml")
 APPLY_TYPE: Final = "application/apply-patch+yaml"
 PATCH_FORMATS: Final = {
@@ -107,7 +107,7 @@ def _is_json_object(body: bytes) -> bool:
 
 
 async def _from_yaml(body: bytes, *, strict: bool = False) -> bytes:
-    if len(body) > YAML_ASIDE:
+    if len(body) > MAX_INLINE_YAML_BYTES:
         return await asyncio.to_thread(json_of_yaml, body, strict=strict)
     return json_of_yaml(body, strict=strict)
 
@@ -146,7 +146,7 @@ def json_of_yaml(data: bytes, *, strict: bool = False) -> bytes:
             if strict:
                 _refuse_repeated(node)
             out: list[bytes] = []
-            _write(node, out, [min(BODY_LIMIT, ALIAS_ROOM + 8 * len(data))], 0)
+            _write(node, out, [min(BODY_LIMIT, ALIAS_BUDGET_BYTES + 8 * len(data))], 0)
         finally:
             loader.dispose()
     except (yaml.YAMLError, ValueError, UnicodeDecodeError) as error:

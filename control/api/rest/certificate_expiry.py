@@ -33,7 +33,7 @@ class CertificateExpiry:
         self._seconds = 0.0
         registry.register(self)
 
-    def shown(self, certificate: bytes | None, times: int = 1) -> None:
+    def observe(self, certificate: bytes | None, times: int = 1) -> None:
         """Count a request's verified certificate, if any. A count of -1 takes that back for a request that will be
         handled again.
         """

@@ -233,8 +233,8 @@ class Connection(asyncio.Protocol):
     async def _answer(self, request: Request) -> None:
         response = await self._handle(request)
         assert isinstance(response, Response)  # all others need the request's stream
-        if response.packs:
-            await response.pack()
+        if response.needs_compression:
+            await response.compress()
         head, body = _head(response, int(self._loop.time())), response.body
         if len(body) <= INLINE_BODY_BYTES:
             self.transport.write(head + body)

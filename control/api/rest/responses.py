@@ -34,21 +34,23 @@ class Response:
 
     Attributes:
         body: as the headers describe it.
-        packs: whether it is to be compressed before it is sent.
+        needs_compression: whether it is to be compressed before it is sent.
     """
 
-    __slots__ = ("body", "headers", "packs", "status")
+    __slots__ = ("body", "headers", "needs_compression", "status")
 
-    def __init__(self, body: bytes, headers: CIMultiDict[str], status: int = 200, *, packs: bool = False) -> None:
+    def __init__(
+        self, body: bytes, headers: CIMultiDict[str], status: int = 200, *, needs_compression: bool = False
+    ) -> None:
         self.body = body
         headers.setdefault("Cache-Control", CACHE_CONTROL)
         self.headers = headers
         self.status = status
-        self.packs = packs
+        self.needs_compression = needs_compression
 
-    async def pack(self) -> None:
+    async def compress(self) -> None:
         """Compress the body in a thread."""
-        self.packs = False
+        self.needs_compression = False
         self.body = await asyncio.to_thread(gzip.compress, self.body, GZIP_LEVEL, mtime=0)
         self.headers["Content-Encoding"] = "gzip"
 
@@ -136,7 +138,7 @@ def _compressible(request: Request, body: bytes, headers: CIMultiDict[str], stat
     if len(body) <= GZIP_ABOVE or "gzip" not in request.headers.get("Accept-Encoding", ""):
         return Response(body, headers, status)
     headers.setdefault("Vary", "Accept-Encoding")
-    return Response(body, headers, status, packs=True)
+    return Response(body, headers, status, needs_compression=True)
 
 
 def is_pretty(request: Request, query: Mapping[str, str]) -> bool:

@@ -21,7 +21,7 @@ from prometheus_client import CollectorRegistry
 
 from control import metrics
 from control.api.audit import Auditor
-from control.api.authentication import Authenticator, impersonation, is_of_another_site, unauthorized
+from control.api.authentication import Authenticator, impersonation, is_cross_site, unauthorized
 from control.api.authorization import Access, require
 from control.api.flowcontrol import Flow, FlowControl
 from control.api.grpc.forwarding import LeaderClient
@@ -164,7 +164,7 @@ class Router:
             problem = error
             self._audit.refused(request, verb)
         except LongRunningError:
-            self._certificate_expiry.shown(request.connection.certificate, -1)
+            self._certificate_expiry.observe(request.connection.certificate, -1)
             raise
         except (asyncio.CancelledError, ConnectionError):
             self._audit.gone(request)
@@ -272,13 +272,13 @@ class Router:
     async def _caller(self, request: Request, *, allow_anonymous: bool = False) -> Caller:
         """The caller, after impersonation. Raises ApiError 401 if required credentials are missing or invalid, or 403."""
         certificate = request.connection.certificate
-        if certificate and is_of_another_site(request.method, request.target, request.headers):
+        if certificate and is_cross_site(request.method, request.target, request.headers):
             raise ApiError(
                 "Forbidden",
                 "cross-site request refused: a browser's client certificate is accepted only from this server's "
                 "own pages",
             )
-        self._certificate_expiry.shown(certificate)
+        self._certificate_expiry.observe(certificate)
         caller = await self._authenticator.authenticate(certificate, request.headers)
         if caller.is_anonymous and not allow_anonymous:
             raise unauthorized()

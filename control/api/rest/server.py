@@ -99,8 +99,8 @@ class RestServer:
         response = await self._router.handle(http.router_request)
         if not isinstance(response, Response):
             return response
-        if response.packs:
-            await response.pack()
+        if response.needs_compression:
+            await response.compress()
         return response.response()
 
     async def stop(self) -> None:

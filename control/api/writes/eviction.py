@@ -78,7 +78,7 @@ class Eviction(Deletion):
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
             )
         kv, budget = budgets[0]
-        if may_go_unready(budget, pod):
+        if can_evict_unready(budget, pod):
             return ()
         consume_disruption(budget, pod["metadata"]["name"], rfc3339(self._context.clock.now()))
         return (_put(kv, budget),)
@@ -122,7 +122,7 @@ def _covers(budget: Document, pod: Document) -> bool:
         return False  # such a selector was refused when it was written
 
 
-def may_go_unready(budget: Document, pod: Document) -> bool:
+def can_evict_unready(budget: Document, pod: Document) -> bool:
     """Return whether a pod is not ready and may be evicted without counting against the budget."""
     conditions = pod.get("status", {}).get("conditions", ())
     if any(condition.get("type") == "Ready" and condition.get("status") == "True" for condition in conditions):

@@ -142,7 +142,7 @@ class Change(Write):
             CREATED,
             warnings,
             allocation=allocation,
-            shown=encoded.shown,
+            served=encoded.served,
         )
 
     async def changed(
@@ -220,10 +220,15 @@ class Change(Write):
         if finalized:
             remove = Delete(current.key, expect=current.mod_revision, value=encoded.value, splice=encoded.splice)
             ops: tuple[Op, ...] = (remove, *self._allocator.on_delete(resource, old), *quota_ops)
-            return self._plan(resource, ops, DELETED, warnings, allocation=allocation, shown=encoded.shown)
+            return self._plan(resource, ops, DELETED, warnings, allocation=allocation, served=encoded.served)
         put = Put(current.key, encoded.value, encoded.splice, expect=current.mod_revision)
         return self._plan(
-            resource, (put, *allocation.ops, *quota_ops), CHANGED, warnings, allocation=allocation, shown=encoded.shown
+            resource,
+            (put, *allocation.ops, *quota_ops),
+            CHANGED,
+            warnings,
+            allocation=allocation,
+            served=encoded.served,
         )
 
     def _plan(
@@ -235,17 +240,17 @@ class Change(Write):
         present: KeyValue | None = None,
         *,
         allocation: Allocation = NOTHING,
-        shown: conversion.Spliced | None = None,
+        served: conversion.Spliced | None = None,
     ) -> Plan:
         """Build the plan and its response.
 
-        `present` is the stored object to return if nothing is written. `shown` is the document to return if it differs
+        `present` is the stored object to return if nothing is written. `served` is the document to return if it differs
         from the document that is stored, because the request is for another API version.
         """
         first = ops[0] if ops else None
 
         def answer(committed: Committed | None) -> pb.WriteResponse:
-            if committed is not None and shown is None and isinstance(first, Put):
+            if committed is not None and served is None and isinstance(first, Put):
                 response = pb.WriteResponse(outcome=outcome)
                 response.warnings.extend(warnings)
                 if self.bare:
@@ -255,9 +260,11 @@ class Change(Write):
                 return response
             if present is not None:
                 message = object_of_kv(resource, present)
-            elif shown is not None and first is not None:
+            elif served is not None and first is not None:
                 revision = committed.revision if committed is not None else 0
-                message = _preview(resource, msgspec.structs.replace(first, value=shown[0], splice=shown[1]), revision)
+                message = _preview(
+                    resource, msgspec.structs.replace(first, value=served[0], splice=served[1]), revision
+                )
             else:
                 message = _preview(resource, first, committed.revision if committed is not None else 0)
             return pb.WriteResponse(object=message, outcome=outcome, warnings=warnings)

@@ -32,11 +32,11 @@ def test_each_request_counts_by_the_life_that_its_certificate_has_left() -> None
     def within(days: int) -> float | None:
         return registry.get_sample_value(f"{NAME}_bucket", {"le": str(days * 86400.0)})
 
-    lives.shown(certificate)
-    lives.shown(certificate)
-    lives.shown(None)
+    lives.observe(certificate)
+    lives.observe(certificate)
+    lives.observe(None)
     assert (within(360), registry.get_sample_value(f"{NAME}_count")) == (0, 2)
     clock.days = 360
     assert within(7) == 0
-    lives.shown(certificate)
+    lives.observe(certificate)
     assert (within(4), within(7), registry.get_sample_value(f"{NAME}_count")) == (0, 1, 3)
