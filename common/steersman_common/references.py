@@ -57,7 +57,7 @@ def _volume_references(volume: Mapping[str, Any], pod_name: str | None) -> Itera
             continue
         if field in _FILE_SOURCES:
             name = source.get("secretName") or source.get("name", "")
-            for item in source.get("items") or ({},):
+            for item in source.get("items") or ({"key": ""},):
                 yield Reference(_FILE_SOURCES[field], name, item.get("key", ""), bool(source.get("optional")))
         elif field == "projected":
             for projection in source.get("sources") or ():

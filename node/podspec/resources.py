@@ -38,8 +38,8 @@ def effective_request(container: Container, resource: str) -> Decimal:
 def resources(pod: Pod, container: Container, node_memory: int) -> Resources:
     """Return a container's cgroup settings and OOM score on a node with `node_memory` bytes."""
     pod_level = parsed(limits_of(pod.spec))  # applies to containers without a limit of their own
-    limit = effective_limit(container, "cpu") or pod_level.get("cpu", 0)
-    memory = int(effective_limit(container, "memory") or pod_level.get("memory", 0))
+    limit = effective_limit(container, "cpu") or pod_level.get("cpu") or 0
+    memory = int(effective_limit(container, "memory") or pod_level.get("memory") or 0)
     return Resources(
         cpu_request=int(effective_request(container, "cpu") * 1000) or None,
         cpu_limit=int(limit * 1000) or None,

@@ -76,13 +76,12 @@ def _inherit_template_labels(document: Document) -> None:
 
 
 _Time = Annotated[dt.datetime, msgspec.Meta(tz=True)]
-_Indexes = Annotated[str, msgspec.Meta(pattern=r"^(\d{1,9}(-\d{1,9})?(,\d{1,9}(-\d{1,9})?)*)?$")]
 _Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]
 
 
 class _Condition(msgspec.Struct, rename="camel", omit_defaults=True):
     type: str
-    status: Literal["True", "False", "Unknown"]
+    status: str
     reason: str = ""
     message: str = ""
     last_probe_time: _Time | None = None
@@ -97,8 +96,8 @@ class _FinishedStatus(msgspec.Struct, rename="camel", omit_defaults=True):
     failed: _Count = 0
     ready: _Count | None = None
     terminating: _Count | None = None
-    completed_indexes: _Indexes = ""
-    failed_indexes: _Indexes | None = None
+    completed_indexes: str = ""
+    failed_indexes: str | None = None
     uncounted_terminated_pods: dict[Literal["succeeded", "failed"], list[str]] | None = None
 
 

@@ -216,3 +216,15 @@ def test_a_repeat_finishes_an_interrupted_undo(prepare: object) -> None:
             failures.append(f"{fault} at write {step}: {error}")
     print(f"{len(points)} interruption points tried, {len(failures)} failed")
     assert not failures, "\n".join(failures)
+
+
+@simulated
+async def test_a_job_is_restored_with_any_status_that_the_api_accepts(world: World) -> None:
+    external = job("shop/migrate")
+    external["spec"]["managedBy"] = "example.com/queue"
+    await world.apply(manifest("Namespace", "shop"), external)
+    conditions = [{"type": "Complete", "status": "True"}, {"type": "Synced", "status": "yes"}]
+    status = {"conditions": conditions, "completedIndexes": "0, 1"}
+    await world.client().patch("jobs", "migrate", {"status": status}, "shop", subresource="status")
+    assert (await world.undo(await world.delete("jobs", "shop/migrate"))).done
+    assert (await world.get("jobs", "shop/migrate"))["status"] == status
