@@ -17,6 +17,7 @@ A kubeconfig can be used in its place. Its contexts then count as the clusters.
 
 from __future__ import annotations
 
+import logging
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,6 +29,8 @@ from steersman import _contexts, goyaml
 from steersman._files import write_atomically
 from steersman._tokens import LoginError, TokenFile
 from steersman.texts import read_text
+
+log = logging.getLogger(__name__)
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
@@ -136,6 +139,13 @@ def discover(cluster: str = "") -> ClusterConfig:
     own, kubeconfig = (Path(os.path.expanduser(name)) for name in ("~/.steersman/config.yaml", "~/.kube/config"))  # noqa: PTH111
     if os.environ.get("STEERSMAN_CONFIG") or (os.access(own, os.F_OK) and _lists_clusters(own)):
         return load(cluster=cluster)
+    fallback = _of_kubernetes_settings(cluster, own, kubeconfig)
+    if os.access(own, os.F_OK):  # the program may be meant for a lab that has been deleted
+        log.warning("Warning: %s lists no cluster, so using the context %r at %s", own, fallback.name, fallback.server)
+    return fallback
+
+
+def _of_kubernetes_settings(cluster: str, own: Path, kubeconfig: Path) -> ClusterConfig:
     if files := os.environ.get("KUBECONFIG"):
         if not any(os.access(file, os.F_OK) for file in files.split(os.pathsep)):
             raise ConfigError(f"KUBECONFIG is set to {files}, which does not exist")

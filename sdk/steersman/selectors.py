@@ -243,7 +243,7 @@ def parse_fields(text: str) -> Selector:
         ValueError: with the term that is wrong.
     """
     terms = []
-    for term in filter(None, map(str.strip, re.findall(r"(?:\\.|[^,])+", text))):
+    for term in filter(None, map(str.strip, re.findall(r"(?:\\.?|[^,\\]+)+", text))):
         match re.split(r"(!=|==|=)", term, maxsplit=1):
             case key, operator, escaped:
                 value = re.sub(r"\\([\\,=])", r"\1", escaped.strip())

@@ -18,7 +18,7 @@ from tests.patience import PATIENCE_S, wait_until
 from tests.sdkexamples import EXAMPLES, MANIFEST
 
 OUTPUTS = (
-    "successfully rolled out\n",
+    "^$",
     "^$",
     "^$",
     "^listening\n",
@@ -98,7 +98,7 @@ def client(lab):
 
 
 def test_logs_are_whole_lines_of_text(client):
-    assert list(client.logs("shell")) == LOG
+    assert list(client.logs("shell")) == list(client.logs("shell", tail=-1)) == LOG
     assert list(client.logs("shell", container="main", tail=0)) == []
     assert re.fullmatch(r"20\S+Z last", *client.logs("shell", tail=1, timestamps=True))
     now, hour = dt.datetime.now(dt.timezone(dt.timedelta(hours=9))), dt.timedelta(hours=1)

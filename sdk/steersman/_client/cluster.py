@@ -61,7 +61,7 @@ class Cluster(ClientBase):
         return await self.transport.unary("Cluster", "TransferLeader", request, timeout=timeout)
 
     def snapshot_parts(self) -> AsyncIterator[cluster_pb2.SnapshotPart]:
-        """Stream a snapshot of the cluster's state, for `steersman_common.snapshots.save`. A broken stream raises ApiError."""
+        """Stream a snapshot of the cluster's state, for `steersman.snapshots.save`. A broken stream raises ApiError."""
         return self.transport.stream("Cluster", "SaveSnapshot", cluster_pb2.SaveSnapshotRequest())
 
     async def create_join_token(

@@ -73,6 +73,8 @@ class Containers(Reads):
             if any((namespace, container, follow, previous, timestamps)) or (tail, since, timeout) != (None,) * 3:
                 raise TypeError("logs() takes no other arguments with a LogsRequest: pass the pod's name instead")
             return self.transport.stream("Streams", "Logs", pod)
+        if tail is not None and tail < 0:  # as in `kubectl logs --tail=-1`
+            tail = None
         request = streams_pb2.LogsRequest(
             container=container, follow=follow, tail_lines=tail, previous=previous, timestamps=timestamps
         )

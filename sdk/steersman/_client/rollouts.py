@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from steersman.errors import RolloutError
 from steersman.types import DaemonSet, Deployment, StatefulSet
+from steersman.v1 import objects_pb2 as pb
 
 State = tuple[str, bool]  # the message, and whether the rollout is done
 Workload = Deployment | StatefulSet | DaemonSet
 
 WORKLOADS: dict[str, type[Workload]] = {kind.KIND: kind for kind in (Deployment, StatefulSet, DaemonSet)}
 ONLY_ROLLING = "rollout status is only available for RollingUpdate strategy type"
+
+
+def has_rollouts(obj: pb.Object) -> bool:
+    return obj.api_version == "apps/v1" and obj.kind in WORKLOADS
 
 
 def rollout_state(workload: Workload) -> State:

@@ -14,12 +14,13 @@ import msgspec
 
 from steersman._client.base import K, Kind, call_back
 from steersman._client.reads import Reads
-from steersman._client.rollouts import WORKLOADS, rollout_state
+from steersman._client.rollouts import WORKLOADS, has_rollouts, rollout_state
 from steersman._timeouts import time_limit
 from steersman.errors import ApiError, RolloutError
 from steersman.manifests import Document
 from steersman.v1 import objects_pb2 as pb
 
+LONG_WAIT_S: Final = 600.0  # a Deployment's default progress deadline, and well above a pod's grace period
 _CONDITION: Final = re.compile(r"(?!delete$|create$)[\w./-]+(=(?i:true|false|unknown))?")
 
 
@@ -67,7 +68,7 @@ class Waits(Reads):
         name: str,
         namespace: str | None = None,
         *,
-        timeout: float | None = 600.0,
+        timeout: float | None = LONG_WAIT_S,
         on_progress: Callable[[str], object] | None = None,
     ) -> K:
         """Wait until a Deployment, StatefulSet or DaemonSet has rolled out its current spec, and return it.
@@ -88,7 +89,7 @@ class Waits(Reads):
                     if message:
                         raise RolloutError(f"{_label(kind, name)} was deleted")
                     raise ApiError("NotFound", f"{_label(kind, name)} not found", name=name)
-                if state.kind not in WORKLOADS or not state.api_version.startswith("apps/"):
+                if not has_rollouts(state):
                     raise RolloutError(f"a {state.kind} has no rollout: use `wait` with a condition instead")
                 previous = message
                 message, done = rollout_state(WORKLOADS[state.kind].decode(state.json))

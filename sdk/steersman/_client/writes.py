@@ -12,14 +12,15 @@ from collections.abc import (
 )
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, Literal, overload
+from typing import Any, Literal, overload
 
 import msgspec
 
 from steersman._client.base import K, Kind, call_back, encode, type_of, warn_caller
 from steersman._client.batches import Batches, PatchFormat, Propagation
 from steersman._client.results import WriteResult, write_result
-from steersman._client.waits import Waits
+from steersman._client.rollouts import has_rollouts
+from steersman._client.waits import LONG_WAIT_S, Waits
 from steersman._client.watches import Backoff
 from steersman._objects import (
     Typed,
@@ -35,8 +36,6 @@ from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger("steersman.client")
-
-DELETION_TIMEOUT_S: Final = 600.0  # well above a pod's default grace period
 
 
 class Writes(Waits, Batches):
@@ -91,7 +90,12 @@ class Writes(Waits, Batches):
                     body, (await self._read(type(body), body.name, body.namespace or None, timeout)).json
                 )
             except ApiError as error:
-                if error.reason not in ("Forbidden", "NotFound"):
+                if error.reason == "Forbidden":
+                    warn_caller(
+                        f"updating {body.KIND} {body.name!r} removes the fields that its view does not declare, because "
+                        "the object may not be read. Use a class from steersman.models, or grant the permission to get it"
+                    )
+                elif error.reason != "NotFound":
                     raise
         request = pb.UpdateRequest(
             object=pb.Object(json=encode(body), namespace=self.namespace),
@@ -146,12 +150,14 @@ class Writes(Waits, Batches):
         force: bool = False,
         field_manager: str = "",
         check: bool = False,
-        timeout: float = DEFAULT_TIMEOUT_S,
+        timeout: float | None = None,
+        wait: bool = False,
     ) -> builtins.list[WriteResult]:
         """Create or update the objects in a manifest, in the manifest's order.
 
         Returns a result for each object, including failures. With `check`, the first failure is raised instead, and
-        the objects after it are not applied.
+        the objects after it are not applied. `wait` implies `check`, and then calls `wait_for_rollout` for each Deployment,
+        StatefulSet and DaemonSet. `timeout` defaults to 30 seconds for each request, and 10 minutes for each rollout.
 
         `manifest` is YAML or JSON text, the `Path` of a file, an object, or several objects. `validation` says how to
         treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With `server_side`, the applied fields belong
@@ -174,11 +180,20 @@ class Writes(Waits, Batches):
                 force=force,
             )
             try:
-                results.append(write_result(await self._objects("Apply", request, timeout)))
+                response = await self._objects("Apply", request, DEFAULT_TIMEOUT_S if timeout is None else timeout)
             except ApiError as error:
-                if check:
+                if check or wait:
                     raise
+                self._log_warnings([f"a {document.get('kind', 'document')} was not applied: {error}"])
                 results.append(WriteResult("", None, (), error))
+            else:
+                self._log_warnings(response.warnings)
+                results.append(write_result(response))
+        for result in results if wait and not dry_run else ():
+            if (obj := result.object) is not None and has_rollouts(obj):
+                await self.wait_for_rollout(
+                    f"apps/v1/{obj.kind}", obj.name, obj.namespace, timeout=timeout or LONG_WAIT_S
+                )
         return results
 
     async def patch(
@@ -217,7 +232,8 @@ class Writes(Waits, Batches):
             )
             with suppress(ApiError):  # custom resources have no strategic patches
                 preview = (await self._objects("Patch", strategic, timeout)).object.json
-        response = await self._objects("Patch", request, timeout)
+        # Repeating a JSON patch could append or remove a second list item.
+        response = await self._objects("Patch", request, timeout, idempotent=format != "json")
         if preview and (warning := dropped_items_warning(patch, preview, response.object.json)):
             warn_caller(warning)
         return self._stored(kind, response)
@@ -272,9 +288,7 @@ class Writes(Waits, Batches):
         result = write_result(await self._objects("Delete", request, DEFAULT_TIMEOUT_S if timeout is None else timeout))
         if not wait or dry_run or result.outcome != "DELETING" or result.object is None:
             return result
-        await self.wait_for_deletion(
-            kind, name, namespace, uid=result.object.uid, timeout=timeout or DELETION_TIMEOUT_S
-        )
+        await self.wait_for_deletion(kind, name, namespace, uid=result.object.uid, timeout=timeout or LONG_WAIT_S)
         return WriteResult("DELETED", result.object, result.warnings)
 
     async def _read(self, kind: Kind, name: str, namespace: str | None, timeout: float) -> pb.Object:
@@ -283,9 +297,12 @@ class Writes(Waits, Batches):
 
     def _stored(self, kind: Kind, response: pb.WriteResponse) -> Any:
         """Return the object of a write's response, and log the server's warnings."""
-        for warning in response.warnings if self.lossless else ():
-            log.warning("Warning: %s", warning)
+        self._log_warnings(response.warnings)
         return self._decode(kind, response.object.json)
+
+    def _log_warnings(self, messages: Iterable[str]) -> None:
+        for message in messages if self.lossless else ():
+            log.warning("Warning: %s", message)
 
 
 async def scale_request(

@@ -226,7 +226,7 @@ async def test_a_pod_uses_its_service_account_and_follows_rotation(home: Path) -
 
 @pytest.mark.usefixtures("in_pod")
 async def test_the_first_configuration_that_is_present_decides(
-    site: Any, home: Path, monkeypatch: pytest.MonkeyPatch
+    caplog: pytest.LogCaptureFixture, site: Any, home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (home / "token").unlink()
     with pytest.raises(config.ConfigError, match="automountServiceAccountToken"):
@@ -243,6 +243,7 @@ async def test_the_first_configuration_that_is_present_decides(
     assert config.discover().name == "lab"
     config.forget("lab")
     assert config.discover().name == "x"
+    assert caplog.text.count("using the context 'x'") == 1
     for variable in ("KUBECONFIG", "STEERSMAN_CONFIG"):
         monkeypatch.setenv(variable, str(home / f"missing-{variable}"))
         with pytest.raises(config.ConfigError, match=f"missing-{variable}"):

@@ -85,3 +85,11 @@ async def test_a_cache_as_a_context_raises_its_error(scripted, make, responses):
     with pytest.raises(ApiError, match="forbidden"):
         async with Cache(AsyncClient(scripted([make.response(1)] * responses + [FORBIDDEN])), Pod) as cache:
             assert cache.is_synced
+
+
+async def test_a_watch_without_objects_also_lists_again(scripted, make):
+    transport = scripted(
+        [make.response(1), expired("compacted")], [make.response(9, make.change("ADDED", make.pod("a", 7)))]
+    )
+    assert (await anext(AsyncClient(transport).watch(Pod))).revision == 7
+    assert transport.watched_from == [0, 0]

@@ -178,3 +178,37 @@ def test_the_blocking_client_warns_of_dropped_items_at_the_callers_line(bare):
     with pytest.warns(UserWarning, match="strategic") as caught:
         client.patch("deploy", "web", NEW_IMAGE)
     assert [warning.filename for warning in caught] == [__file__]
+
+
+async def test_a_json_patch_is_not_sent_twice(client):
+    client.transport.unary = AsyncMock(wraps=client.transport.unary)
+    await client.patch("deploy", "web", [], format="json")
+    assert client.transport.unary.call_args.kwargs["idempotent"] is False
+
+
+async def test_apply_logs_the_failures_that_it_does_not_raise(client, caplog):
+    await client.apply(WEB, namespace="missing")
+    assert '"missing" not found' in caplog.text
+
+
+async def test_apply_waits_for_rollouts_and_then_raises_failures(client):
+    manifest = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}, WEB]
+    await client.apply(manifest, wait=True, dry_run=True)
+    with pytest.raises(ApiError, match="not found"):
+        await client.apply(manifest, wait=True, namespace="missing")
+    applying = asyncio.create_task(client.apply(manifest, wait=True))
+    await client.wait(types.Deployment, "web", lambda web: web.metadata.annotations)
+    await set_status(
+        client,
+        observedGeneration=9,
+        conditions=[{"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}],
+    )
+    with pytest.raises(RolloutError, match="deadline"):
+        await applying
+
+
+async def test_update_warns_if_it_cannot_read_the_fields_that_a_view_lacks(client, monkeypatch):
+    web = await client.get(types.Deployment, "web")
+    monkeypatch.setattr(client, "_read", AsyncMock(side_effect=ApiError("Forbidden", "no")))
+    with pytest.warns(UserWarning, match="steersman.models"):
+        await client.update(types.Deployment(metadata=web.metadata, spec=web.spec))
