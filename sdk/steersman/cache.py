@@ -1,11 +1,11 @@
 """A watch cache: one kind's objects kept current in memory, with indexes, as client-go's informers.
 
-The cache lists and watches in one stream (a watch from revision 0 begins with what there is), resumes where a stream
-broke, and starts over when the place to resume was compacted: then subscribers are sent the difference, never a gap.
-All reads are from memory and show one revision; `revision` says which. Objects are immutable views and may be kept.
+The cache lists and watches in one stream, and resumes a broken stream. If the revision to resume from has been compacted,
+it lists again and sends the differences to its subscribers. Reads come from memory and show the state at `revision`.
+All readers share the cached objects, so copy a model before you change it.
 
-One object that cannot be read as its view, or a subscriber that fails about it, is logged and holds up no other: what
-was known of the object before stays.
+If an object cannot be decoded or indexed, the error is logged and the object's previous state is kept. A subscriber's error
+is logged too, and does not affect other subscribers.
 """
 
 from __future__ import annotations
@@ -29,8 +29,7 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-# How long a cache that skips most objects lets changes gather. They are looked at together then, at a fraction of the cost of a
-# turn for each; what its readers wait for is never urgent.
+# How long a cache with `skip` pauses between batches. Larger batches cost less CPU time, and its readers are not urgent.
 GATHER_S = 0.02
 _START_TIMEOUT_S = 120.0  # for the initial list in `async with`
 _LABELS = "metadata.labels"  # an index
@@ -46,13 +45,12 @@ class Cache(Generic[K]):
 
     Args:
         client: the client to read from.
-        kind: a view class; with `resource`, the kind that it views (for PartialObject).
-        indexes: name -> function from an object to the values that it is found under.
-        skip: whether an object as it came is of no interest: then it is not kept, and subscribers are notified only
-            when it goes. For kinds with very many objects of which few matter: what changes is processed every
-            `GATHER_S` at most.
-        by_pages: publish the initial state page by page, before it is complete: a large one then holds up no other
-            task.
+        kind: the class of the cached objects.
+        resource: the name of the kind to watch, if the class does not determine it, as with PartialObject.
+        indexes: for each index name, a function that returns the values to index an object under.
+        skip: returns True for raw objects that should not be cached. Subscribers are still notified of their deletion.
+            Changes are then processed at most every `GATHER_S` seconds.
+        by_pages: publish the initial list page by page, so that a large list does not block other tasks.
 
     `async with` starts the cache, waits for its initial list, and stops it on exit. Alternatively, start `run` as a task.
     """
@@ -122,7 +120,7 @@ class Cache(Generic[K]):
 
     def index_labels(self) -> None:
         """Index objects by label, to speed up `list` in one namespace with an equality selector."""
-        self.add_index(_LABELS, lambda obj: _labelled(obj.metadata.namespace, obj.metadata.labels))
+        self.add_index(_LABELS, lambda obj: _label_index_values(obj.metadata.namespace, obj.metadata.labels))
 
     # --- reading ---
 
@@ -132,10 +130,10 @@ class Cache(Generic[K]):
 
     def list(self, namespace: str = "", selector: Selector = EVERYTHING) -> list[K]:
         """Return the matching objects of one namespace, or of all, in no particular order."""
-        found: Iterable[K] = self._namespaces.get(namespace, {}).values() if namespace else self._objects.values()
-        if namespace and _LABELS in self._indexes and (labels := _labelled(namespace, selector.equalities())):
-            found = min((self._indexes[_LABELS].get(label, {}) for label in labels), key=len).values()
-        return [obj for obj in found if selector.matches(obj.metadata.labels)] if selector else list(found)
+        candidates: Iterable[K] = self._namespaces.get(namespace, {}).values() if namespace else self._objects.values()
+        if namespace and _LABELS in self._indexes and (labels := _label_index_values(namespace, selector.equalities())):
+            candidates = min((self._indexes[_LABELS].get(label, {}) for label in labels), key=len).values()
+        return [obj for obj in candidates if selector.matches(obj.metadata.labels)] if selector else list(candidates)
 
     def by_index(self, index: str, value: str) -> builtins.list[K]:
         """Return the objects that an index has under `value`."""
@@ -185,7 +183,7 @@ class Cache(Generic[K]):
     # --- following ---
 
     def subscribe(self, subscriber: Subscriber[K]) -> None:
-        """Call `subscriber(old, new)` on every change, and at once with (None, object) for what is here already.
+        """Call `subscriber(old, new)` on every change, and at once with (None, object) for each cached object.
 
         `old` is None for a new object, `new` is None for one that is gone (or matches no longer). Called between
         changes, after the whole revision is in the cache; it must not block.
@@ -248,7 +246,7 @@ class Cache(Generic[K]):
     def _page(self, response: pb.WatchResponse) -> dict[str, K]:
         """Process one page of a watch's initial state."""
         objects = (event.object for event in response.events if event.kind != pb.WatchEvent.BOOKMARK)
-        decoded = (self._decode(one) for one in objects if not (self.skip and self.skip(one)))
+        decoded = (self._decode(message) for message in objects if not (self.skip and self.skip(message)))
         return {obj.key: obj for obj in decoded if obj is not None}
 
     def _put_all(self, objects: dict[str, K]) -> builtins.list[_Change[K]]:
@@ -262,8 +260,8 @@ class Cache(Generic[K]):
         return changes
 
     def _replace(self, fresh: dict[str, K], revision: int) -> None:
-        gone = [key for key in self._objects if key not in fresh]
-        changes = [*((self._remove(key), None, 0) for key in gone), *self._put_all(fresh)]
+        deleted = [key for key in self._objects if key not in fresh]
+        changes = [*((self._remove(key), None, 0) for key in deleted), *self._put_all(fresh)]
         self._advance(revision)
         gap = self._is_synced and self.skip is not None
         self._is_synced = True
@@ -306,15 +304,15 @@ class Cache(Generic[K]):
             return None
 
     def _put(self, key: str, old: K | None, obj: K) -> bool:
-        """Keep an object; False when it cannot be found by its indexes, and is left out."""
+        """Store an object. Return False, and skip the object, if an index function fails."""
         try:
-            found = self._index_values(obj)
+            index_values = self._index_values(obj)
         except Exception:
             log.exception("skipping %s %s: it cannot be indexed", self.kind.KIND, key)
             return False
         self._objects[key] = obj
         self._namespaces.setdefault(obj.metadata.namespace, {})[key] = obj
-        for name, values in found:
+        for name, values in index_values:
             index = self._indexes[name]
             for value in self._functions[name](old) if old is not None else ():
                 if value not in values:
@@ -338,12 +336,12 @@ class Cache(Generic[K]):
         self.revision = max(self.revision, revision)
         if self._progress:
             waiting, self._progress = self._progress, []
-            for wanted, waiter in waiting:
-                if wanted <= self.revision:
+            for awaited, waiter in waiting:
+                if awaited <= self.revision:
                     if not waiter.done():
                         waiter.set_result(None)
                 else:
-                    self._progress.append((wanted, waiter))
+                    self._progress.append((awaited, waiter))
 
     def _notify(self, changes: builtins.list[_Change[K]]) -> None:
         for change in changes:
@@ -366,7 +364,7 @@ class Cache(Generic[K]):
         self._subscribers[number](old, new)
 
 
-def _labelled(namespace: str, labels: Mapping[str, str]) -> list[str]:
+def _label_index_values(namespace: str, labels: Mapping[str, str]) -> list[str]:
     return [f"{namespace}/{key}={value}" for key, value in labels.items()]
 
 

@@ -74,8 +74,8 @@ class ApiError(Exception):
         message: what was wrong, where, and how to fix it.
         group, kind, name: the object concerned; `kind` may be the resource ("pods") as Kubernetes writes it.
         causes: one per invalid field.
-        retry_after: seconds after which the same request may succeed; 0: it won't by itself.
-        continue_token: of a list that cannot go on at its revision: with it, it goes on at another.
+        retry_after: seconds after which the same request may succeed; 0 if retrying will not help.
+        continue_token: continues an expired list at a newer revision.
     """
 
     def __init__(
@@ -106,7 +106,7 @@ class ApiError(Exception):
         return self.message
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """So that it can be raised in another process: by default an exception is rebuilt from its `args`."""
+        """Support pickling. By default, an exception is rebuilt from its `args` alone."""
         return type(self).__new__, (type(self), self.message), self.__dict__
 
     @property
@@ -193,19 +193,21 @@ class RolloutError(Exception):
     """A rollout has failed, or the object has no rollout to wait for."""
 
 
-def _quoted(resource: str, group: str) -> str:
+def _qualified(resource: str, group: str) -> str:
     return f"{resource}.{group}" if group else resource
 
 
 def not_found(resource: str, name: str, *, group: str = "") -> ApiError:
     """A NotFound error for an object."""
-    return ApiError("NotFound", f'{_quoted(resource, group)} "{name}" not found', group=group, kind=resource, name=name)
+    return ApiError(
+        "NotFound", f'{_qualified(resource, group)} "{name}" not found', group=group, kind=resource, name=name
+    )
 
 
 def already_exists(resource: str, name: str, *, group: str = "") -> ApiError:
     """An AlreadyExists error for an object."""
     return ApiError(
-        "AlreadyExists", f'{_quoted(resource, group)} "{name}" already exists', group=group, kind=resource, name=name
+        "AlreadyExists", f'{_qualified(resource, group)} "{name}" already exists', group=group, kind=resource, name=name
     )
 
 
@@ -213,7 +215,7 @@ def conflict(resource: str, name: str, why: str, *, group: str = "") -> ApiError
     """A Conflict error. `why` says what differs and what to do."""
     return ApiError(
         "Conflict",
-        f'Operation cannot be fulfilled on {_quoted(resource, group)} "{name}": {why}',
+        f'Operation cannot be fulfilled on {_qualified(resource, group)} "{name}": {why}',
         group=group,
         kind=resource,
         name=name,
@@ -222,11 +224,13 @@ def conflict(resource: str, name: str, why: str, *, group: str = "") -> ApiError
 
 def invalid(kind: str, name: str, causes: Iterable[Cause], *, group: str = "") -> ApiError:
     """An Invalid error that lists every wrong field, in Kubernetes' format."""
-    found = tuple(causes)
-    messages = [f"{c.field}: {c.message}" if c.field else c.message for c in found]
+    all_causes = tuple(causes)
+    messages = [f"{c.field}: {c.message}" if c.field else c.message for c in all_causes]
     text = messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]"
     label = f"{kind}.{group}" if group else kind
-    return ApiError("Invalid", f'{label} "{name}" is invalid: {text}', group=group, kind=kind, name=name, causes=found)
+    return ApiError(
+        "Invalid", f'{label} "{name}" is invalid: {text}', group=group, kind=kind, name=name, causes=all_causes
+    )
 
 
 def bad_request(message: str) -> ApiError:
@@ -236,7 +240,7 @@ def bad_request(message: str) -> ApiError:
 
 def forbidden(resource: str, name: str, why: str, *, group: str = "") -> ApiError:
     """A Forbidden error for an object, or for a whole resource if `name` is empty."""
-    label = f'{_quoted(resource, group)} "{name}"' if name else _quoted(resource, group)
+    label = f'{_qualified(resource, group)} "{name}"' if name else _qualified(resource, group)
     return ApiError("Forbidden", f"{label} is forbidden: {why}", group=group, kind=resource, name=name)
 
 

@@ -1,6 +1,6 @@
 """Generates and merges kubeconfigs from the client configuration.
 
-A kubeconfig holds its certificates in itself, so that it can be copied; whoever can read it is the user. Merging
+A kubeconfig embeds its certificates so that it can be copied. Anyone who can read it can act as its user. Merging
 replaces the cluster, user and context of the same names, keeps everything else, and makes the context the current one.
 """
 
@@ -94,54 +94,53 @@ def _data(path: Path) -> str:
 
 
 def merged(present: Mapping[str, Any], added: Mapping[str, Any]) -> Document:
-    """`present` with the clusters, users and contexts of `added`, whose context becomes the current one."""
+    """Add the clusters, users and contexts of `added` to `present`, and select the added context."""
     result = {"apiVersion": "v1", "kind": "Config", **present}
     for key in _LISTS:
         names = {entry["name"] for entry in added[key]}
-        kept = [entry for entry in present.get(key) or () if entry.get("name") not in names]
-        result[key] = [*kept, *added[key]]
+        others = [entry for entry in present.get(key) or () if entry.get("name") not in names]
+        result[key] = [*others, *added[key]]
     result["current-context"] = added["current-context"]
     return result
 
 
 def without(present: Mapping[str, Any], name: str, successor: str = "") -> Document:
-    """`present` without the cluster `name`, its contexts and their users.
-
-    If its context was the current one, that of `successor` is next, or none where there is no such context.
+    """Remove the cluster `name`, its contexts and their users. If the current context is removed, select `successor` if
+    it exists.
     """
-    gone = [entry for entry in present.get("contexts") or () if (entry.get("context") or {}).get("cluster") == name]
-    kept = [entry for entry in present.get("contexts") or () if entry not in gone]
-    still_used = {entry["context"].get("user") for entry in kept if entry.get("context")}
-    users = {entry["context"].get("user") for entry in gone} - still_used
+    removed = [entry for entry in present.get("contexts") or () if (entry.get("context") or {}).get("cluster") == name]
+    remaining = [entry for entry in present.get("contexts") or () if entry not in removed]
+    still_used = {entry["context"].get("user") for entry in remaining if entry.get("context")}
+    users = {entry["context"].get("user") for entry in removed} - still_used
     result = {
         **present,
         "clusters": [entry for entry in present.get("clusters") or () if entry.get("name") != name],
         "users": [entry for entry in present.get("users") or () if entry.get("name") not in users],
-        "contexts": kept,
+        "contexts": remaining,
     }
-    if present.get("current-context") in {entry.get("name") for entry in gone}:
-        result["current-context"] = successor if successor in {entry.get("name") for entry in kept} else ""
+    if present.get("current-context") in {entry.get("name") for entry in removed}:
+        result["current-context"] = successor if successor in {entry.get("name") for entry in remaining} else ""
     return result
 
 
 def read(path: Path) -> Document:
-    """A kubeconfig; one that does not exist is empty. Raises ConfigError."""
+    """Read a kubeconfig. A missing file counts as empty. Raises ConfigError."""
     try:
-        found = goyaml.load(read_text(path)) or {}
+        content = goyaml.load(read_text(path)) or {}
     except FileNotFoundError:
         return {}
     except (OSError, ValueError) as error:
         raise ConfigError(f"cannot read {path}: {error}") from None
-    if not isinstance(found, dict) or any(not isinstance(found.get(key) or [], list) for key in _LISTS):
+    if not isinstance(content, dict) or any(not isinstance(content.get(key) or [], list) for key in _LISTS):
         raise ConfigError(f"{path} is not a kubeconfig")
     for key in _LISTS:
-        if any(not isinstance(entry, dict) for entry in found.get(key) or ()):
+        if any(not isinstance(entry, dict) for entry in content.get(key) or ()):
             raise ConfigError(f"{path} is not a kubeconfig: {key} must be a list of named entries")
-    return found
+    return content
 
 
 def write(path: Path, content: Mapping[str, Any]) -> None:
-    """Replace the file whole, readable by its owner only. Raises ConfigError."""
+    """Replace the file atomically, readable only by its owner. Raises ConfigError."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         write_atomically(path, yaml.safe_dump(dict(content), sort_keys=False), 0o600)

@@ -66,7 +66,7 @@ class Selector:
         return all(requirement.matches(labels) for requirement in self.requirements)
 
     def equalities(self) -> dict[str, str]:
-        """Key and value of the plain equalities: what an index can answer."""
+        """Return the keys and values of the equality requirements, for index lookups."""
         return {
             r.key: next(iter(r.values)) for r in self.requirements if r.operator in (EQUALS, IN) and len(r.values) == 1
         }
@@ -135,8 +135,8 @@ class _Parser:
         return token
 
     def fail(self, expected: str) -> ValueError:
-        found = f"found {self.peek()!r}" if self.peek() else "the selector ends"
-        return ValueError(f"unable to parse selector {self.text!r}: {found} where {expected} is expected")
+        actual = f"found {self.peek()!r}" if self.peek() else "the selector ends"
+        return ValueError(f"unable to parse selector {self.text!r}: {actual} where {expected} is expected")
 
     def selector(self) -> Selector:
         requirements = [self.requirement()]
@@ -186,15 +186,15 @@ class _Parser:
         if self.next() != "(":
             self.at -= 1
             raise self.fail("'('")
-        found = []
+        values = []
         while self.peek() != ")":
-            found.append("" if self.peek() == "," else self.value())
+            values.append("" if self.peek() == "," else self.value())
             if self.peek() == ",":
                 self.next()
             elif self.peek() != ")":
                 raise self.fail("',' or ')'")
         self.next()
-        return frozenset(found)
+        return frozenset(values)
 
 
 _PUNCTUATION = frozenset(("=", "==", "!=", "!", ",", "(", ")", ">", "<"))

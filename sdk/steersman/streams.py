@@ -5,8 +5,7 @@
         …  # 127.0.0.1:forward.ports[8080]
     await copy_to(client, "web-1", Path("site"), "/srv")
 
-Copies are tar archives through the container's own `tar`, as kubectl's are; they are packed and unpacked as they flow,
-whatever their size.
+As in kubectl, a copy is a tar archive that is streamed through the container's own `tar`, so its size is not limited.
 """
 
 from __future__ import annotations
@@ -66,8 +65,8 @@ class Completed:
 
 
 def ended(frame: pb.StreamFrame | None) -> int:
-    """The exit code in a stream's last frame. Raises ApiError: the command was not run, or nobody knows how
-    it ended.
+    """Return the exit code in a stream's last frame. Raises ApiError if the command did not run, or its result was
+    lost.
     """
     match frame.WhichOneof("frame") if frame is not None else "":
         case "exit":
@@ -120,18 +119,18 @@ async def run(
                     break
         return Completed(ended(frame), bytes(out), bytes(err))
     finally:
-        await _stopped(feeding)
+        await _cancel(feeding)
         duplex.cancel()
 
 
 async def _feed(duplex: Duplex, data: bytes) -> None:
     """Send a command's input. This fails only if the stream has ended, and the receiving side reports why."""
-    for at in range(0, len(data), CHUNK):
-        await duplex.send(pb.StreamFrame(stdin=data[at : at + CHUNK]))
+    for offset in range(0, len(data), CHUNK):
+        await duplex.send(pb.StreamFrame(stdin=data[offset : offset + CHUNK]))
     await duplex.send(pb.StreamFrame(close_stdin=True))
 
 
-async def _stopped(task: asyncio.Future[Any] | None) -> None:
+async def _cancel(task: asyncio.Future[Any] | None) -> None:
     if task is not None:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -164,19 +163,19 @@ class PortForward:
     ) -> None:
         self._client = client
         self._pod = pod
-        self._wanted = ports
+        self._port_pairs = ports
         self._namespace = namespace or client.namespace
         self._addresses = addresses
         self._on_message = on_message
         self._failed = failed
         self._servers: list[asyncio.Server] = []
         self._tasks: set[asyncio.Task[Any]] = set()
-        self.ports: dict[int, int] = {}  # the local port by the pod's
+        self.ports: dict[int, int] = {}  # pod port -> local port
 
     async def __aenter__(self) -> Self:
-        """Listen. Raises OSError: a port cannot be listened at."""
+        """Start listening. Raises OSError if a local port is unavailable."""
         try:
-            for local, remote in self._wanted:
+            for local, remote in self._port_pairs:
                 for address in self._addresses:
                     server = await asyncio.start_server(self._handler(remote), address, self.ports.get(remote, local))
                     self._servers.append(server)
@@ -226,7 +225,7 @@ class PortForward:
         except ConnectionError:
             pass  # the local side went away
         finally:
-            await _stopped(sending)
+            await _cancel(sending)
             duplex.cancel()
 
 
@@ -246,16 +245,16 @@ async def copy_to(
     """Copy a file or a directory into a container; into `target` when that is a directory there, else as `target`.
 
     Raises:
-        ApiError: it failed in the container; has the message of its `tar`.
+        ApiError: `tar` failed in the container. The error has its message.
         OSError: the source cannot be read.
     """
-    os.stat(source)  # noqa: PTH116 - raises for what is not there
-    into = PurePosixPath(target)
+    os.stat(source)  # noqa: PTH116 - raises if the source is missing
+    destination = PurePosixPath(target)
     probe = await run(client, pod, ["test", "-d", target], namespace=namespace, container=container)
     if probe.code == 0:
-        into /= source.resolve().name  # noqa: ASYNC240 - a few stats
+        destination /= source.resolve().name  # noqa: ASYNC240 - a few stats
     options = [] if preserve else ["--no-same-permissions", "--no-same-owner"]
-    command = ["tar", *options, "-xmf", "-", "-C", str(into.parent)]
+    command = ["tar", *options, "-xmf", "-", "-C", str(destination.parent)]
     start = pb.ExecStart(
         namespace=namespace or client.namespace,
         pod=pod,
@@ -271,7 +270,7 @@ async def copy_to(
 
     def pack(pipe: IO[bytes]) -> None:
         try:
-            _pack(pipe, source, into.name)
+            _pack(pipe, source, destination.name)
         except BrokenPipeError:
             raise
         except Exception as error:  # the input still ends, so that the container's tar does not wait for ever
@@ -290,7 +289,7 @@ async def copy_to(
         if code != 0:
             raise ApiError("InternalError", stderr.decode(errors="replace").strip() or f"tar exited with code {code}")
     finally:
-        await _stopped(packing)
+        await _cancel(packing)
         duplex.cancel()
 
 
@@ -338,11 +337,11 @@ async def copy_from(
     allow are left out; their names are returned.
 
     Raises:
-        ApiError: it failed in the container; has the message of its `tar`.
+        ApiError: `tar` failed in the container. The error has its message.
         OSError: the target cannot be written.
     """
-    inside = PurePosixPath(source)
-    wanted = target / inside.name if inside.name != ".." and target.is_dir() else target  # noqa: ASYNC240 - a stat
+    remote = PurePosixPath(source)
+    destination = target / remote.name if remote.name != ".." and target.is_dir() else target  # noqa: ASYNC240 - a stat
     start = pb.ExecStart(
         namespace=namespace or client.namespace,
         pod=pod,
@@ -353,7 +352,7 @@ async def copy_from(
     )
     duplex = await client.exec(start)
     reading, writing = os.pipe()
-    unpacking = asyncio.ensure_future(asyncio.to_thread(_unpack, reading, source, wanted))
+    unpacking = asyncio.ensure_future(asyncio.to_thread(_unpack, reading, source, destination))
     stderr = bytearray()
     try:
         try:
@@ -365,12 +364,12 @@ async def copy_from(
                         await asyncio.to_thread(_write_all, writing, frame.stdout)
         finally:
             os.close(writing)
-        found = await asyncio.gather(unpacking, return_exceptions=True)
+        results = await asyncio.gather(unpacking, return_exceptions=True)
         if code := ended(frame):
             raise ApiError("InternalError", stderr.decode(errors="replace").strip() or f"tar exited with code {code}")
-        if isinstance(found[0], BaseException):
-            raise found[0]
-        return found[0]
+        if isinstance(results[0], BaseException):
+            raise results[0]
+        return results[0]
     finally:
         await asyncio.gather(unpacking, return_exceptions=True)
         duplex.cancel()
@@ -388,27 +387,26 @@ def _archived_parts(path: str) -> tuple[str, ...]:
 
 
 def _unpack(fd: int, prefix: str, target: Path) -> list[str]:
-    """Unpack the files and directories below `prefix` in an archive as `target`; return what was left out.
-
-    Raises OSError, tarfile.TarError.
+    """Unpack the files and directories under `prefix` as `target`, and return the skipped names. Raises OSError and
+    TarError.
     """
-    left_out = []
+    skipped = []
     root = _archived_parts(prefix)
     with os.fdopen(fd, "rb") as pipe, tarfile.open(fileobj=pipe, mode="r|", bufsize=_TAR_BUFFER_BYTES) as archive:
         for member in archive:
             parts = _archived_parts(member.name)
-            below = PurePosixPath(*parts[len(root) :])
-            if parts[: len(root)] != root or not all(map(_is_plain_name, below.parts)):
-                left_out.append(member.name)
+            relative = PurePosixPath(*parts[len(root) :])
+            if parts[: len(root)] != root or not all(map(_is_plain_name, relative.parts)):
+                skipped.append(member.name)
                 continue
-            place = target / below
+            path = target / relative
             if member.isdir():
-                place.mkdir(parents=True, exist_ok=True)
+                path.mkdir(parents=True, exist_ok=True)
             elif member.isreg() and not member.issparse() and (data := archive.extractfile(member)) is not None:
-                place.parent.mkdir(parents=True, exist_ok=True)
-                with place.open("wb") as file:
+                path.parent.mkdir(parents=True, exist_ok=True)
+                with path.open("wb") as file:
                     shutil.copyfileobj(data, file, 256 << 10)
-                place.chmod(member.mode & 0o777)
+                path.chmod(member.mode & 0o777)
             else:  # links, devices, sparse files: the container must not decide what they mean here
-                left_out.append(member.name)
-    return left_out
+                skipped.append(member.name)
+    return skipped

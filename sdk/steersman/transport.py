@@ -43,14 +43,14 @@ DEFAULT_TIMEOUT_S = 30.0
 FIRST_BACKOFF_S = 0.02  # a leader change takes about a second: the first tries may be quick
 MAX_BACKOFF_S = 1.0
 CONNECT_TIMEOUT_S = 3.0  # a frozen host accepts connections and stays silent
-MAX_RETIRED = 4  # connections given up that may still carry streams; beyond, the oldest is closed under them
+MAX_RETIRED = 4  # replaced channels that stay open for their streams; beyond this, the oldest is closed
 
 CHANNEL_OPTIONS = (
     ("grpc.max_receive_message_length", 64 << 20),  # a list of 10,000 objects in one answer
     ("grpc.max_send_message_length", 64 << 20),
     ("grpc.keepalive_time_ms", 5_000),  # notice a dead member under an idle watch
     ("grpc.keepalive_timeout_ms", 3_000),
-    ("grpc.http2.ping_timeout_ms", 3_000),  # gRPC heeds this one; without it a frozen member is waited for a minute
+    ("grpc.http2.ping_timeout_ms", 3_000),  # without this, gRPC waits a minute for a frozen member
     ("grpc.keepalive_permit_without_calls", 0),
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.initial_reconnect_backoff_ms", 100),
@@ -66,8 +66,8 @@ _LOOPBACK_PREFIXES = ("127.", "localhost:", "[::1]:")
 # gRPC sizes its windows by a ping after nearly every message that comes alone: two more round trips for each heartbeat.
 FIXED_WINDOW = (("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20))
 
-# For agents, whose heartbeats tell a dead leader from a busy one. When all connect at once each connection takes long,
-# and restarting it would take longer; other members are dialled beside it.
+# For agents, which detect a dead leader by heartbeats. When all agents connect at once, each handshake is slow, and
+# restarting it would be slower still. They dial the other members in parallel.
 PATIENT_OPTIONS = tuple(
     {
         **dict(CHANNEL_OPTIONS),
@@ -177,7 +177,7 @@ class GrpcTransport:
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._retired: list[grpc.aio.Channel] = []
         self._stubs: dict[tuple[str, str], Any] = {}
-        self._at = 0
+        self._member_index = 0
 
     @classmethod
     def from_config(
@@ -212,19 +212,19 @@ class GrpcTransport:
     @property
     def member(self) -> str:
         """The address that the next call goes to."""
-        return self._members[self._at % len(self._members)]
+        return self._members[self._member_index % len(self._members)]
 
     def use_members(self, members: Sequence[str]) -> None:
         """Send new calls to these addresses (host:port). Open streams are not affected.
 
         Raises:
-            ValueError: there is none.
+            ValueError: `members` is empty.
         """
         if not members:
             raise ValueError("at least one member address is needed")
-        present = self.member
+        current = self.member
         self._members = list(members)
-        self._at = self._members.index(present) if present in self._members else 0
+        self._member_index = self._members.index(current) if current in self._members else 0
 
     def _stub(self, member: str, service: str) -> Any:
         stub = self._stubs.get((member, service))
@@ -246,7 +246,7 @@ class GrpcTransport:
         """
         if self.member != failed:
             return
-        self._at += 1
+        self._member_index += 1
         if self.member != failed or self._channels.get(failed) is not channel or channel is None:
             return
         if channel.get_state() in (grpc.ChannelConnectivity.CONNECTING, grpc.ChannelConnectivity.TRANSIENT_FAILURE):
@@ -390,30 +390,30 @@ class GrpcTransport:
 
 
 def _never_sent(error: grpc.aio.AioRpcError) -> bool:
-    """Whether the call failed before any byte of it left: only then is a write that is not idempotent repeated."""
+    """Return whether the call failed before it was sent, so that even a non-idempotent write can be retried."""
     text = (error.debug_error_string() or error.details() or "").lower()
     return any(sign in text for sign in ("failed to connect", "connection refused", "handshake failed"))
 
 
 def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiError:
-    """A failure that did not come from a server, with the address and what to check."""
+    """Add the address and advice to an error that did not come from a server."""
     if problem.reason == "Timeout" and timeout > 0:
         return ApiError("Timeout", f"{member} did not respond within {timeout:g} s")
     if problem.reason == "ServiceUnavailable":
-        why = problem.message.rpartition("last error: ")[2]
-        if "CERTIFICATE_VERIFY_FAILED" in why:
-            ask = "check that the configured CA certificate belongs to this cluster, and that the clock is correct."
-        elif "ALPN" in why:
-            ask = "with a kubeconfig, the members must run version 0.3.0 or later, and a load balancer must pass TLS through."
-        elif "Socket closed" in why:  # how TLS 1.3 refuses a client looks the same as a server that ends
-            ask = "check that the cluster is running, and that its CA signed the client certificate."
+        detail = problem.message.rpartition("last error: ")[2]
+        if "CERTIFICATE_VERIFY_FAILED" in detail:
+            advice = "check that the configured CA certificate belongs to this cluster, and that the clock is correct."
+        elif "ALPN" in detail:
+            advice = "with a kubeconfig, the members must run version 0.3.0 or later, and a load balancer must pass TLS through."
+        elif "Socket closed" in detail:  # how TLS 1.3 refuses a client looks the same as a server that ends
+            advice = "check that the cluster is running, and that its CA signed the client certificate."
         else:
-            ask = "check that the cluster is running at this address."
+            advice = "check that the cluster is running at this address."
             if member.startswith(_LOOPBACK_PREFIXES):
-                ask += " After a reboot or `steer lab stop`, resume a lab with `steer lab start`."
+                advice += " After a reboot or `steer lab stop`, resume a lab with `steer lab start`."
         return ApiError(
             "ServiceUnavailable",
-            f"no connection to {member} ({why}): {ask}",
+            f"no connection to {member} ({detail}): {advice}",
             retry_after=problem.retry_after,
         )
     return problem
@@ -498,9 +498,9 @@ def credentials(ca: Path, certificate: Path | None, key: Path | None) -> grpc.Ch
         ConfigError: a file cannot be read.
     """
     contents = []
-    for what, path in (("CA certificate", ca), ("client certificate", certificate), ("client key", key)):
+    for description, path in (("CA certificate", ca), ("client certificate", certificate), ("client key", key)):
         try:
             contents.append(path.read_bytes() if path is not None else None)
         except OSError as error:
-            raise ConfigError(f"cannot read the {what} {path}: {error.strerror}") from error
+            raise ConfigError(f"cannot read the {description} {path}: {error.strerror}") from error
     return grpc.ssl_channel_credentials(contents[0], contents[2], contents[1])

@@ -18,10 +18,8 @@ def has_rollouts(obj: pb.Object) -> bool:
 
 
 def rollout_state(workload: Workload) -> State:
-    """What `rollout status` says of a workload, and whether it is done.
-
-    Raises:
-        RolloutError: its progress deadline passed, or its pods are not replaced by themselves.
+    """Return a workload's status message, and whether its rollout is done. Raises RolloutError if the progress deadline
+    has passed, or the strategy is not RollingUpdate.
     """
     match workload:
         case Deployment():
@@ -61,28 +59,28 @@ def _stateful_set(sts: StatefulSet) -> State:
     if status.ready_replicas < spec.replicas:
         return f"Waiting for {spec.replicas - status.ready_replicas} pods to be ready...", False
     rolling = spec.update_strategy.rolling_update
-    if rolling is not None:  # the server sets it: the sentences after it are of objects that never had one
-        wanted = spec.replicas - rolling.partition
-        if status.updated_replicas < wanted:
-            updated = f"{status.updated_replicas} out of {wanted} new pods have been updated..."
+    if rolling is not None:  # the server sets this by default
+        desired = spec.replicas - rolling.partition
+        if status.updated_replicas < desired:
+            updated = f"{status.updated_replicas} out of {desired} new pods have been updated..."
             return f"Waiting for partitioned roll out to finish: {updated}", False
         return f"partitioned roll out complete: {status.updated_replicas} new pods have been updated...", True
     if status.update_revision != status.current_revision:
-        at = f"{status.updated_replicas} pods at revision {status.update_revision}..."
-        return f"waiting for statefulset rolling update to complete {at}", False
-    at = f"{status.current_replicas} pods at revision {status.current_revision}..."
-    return f"statefulset rolling update complete {at}", True
+        progress = f"{status.updated_replicas} pods at revision {status.update_revision}..."
+        return f"waiting for statefulset rolling update to complete {progress}", False
+    progress = f"{status.current_replicas} pods at revision {status.current_revision}..."
+    return f"statefulset rolling update complete {progress}", True
 
 
 def _daemon_set(ds: DaemonSet) -> State:
-    status, wanted = ds.status, ds.status.desired_number_scheduled
+    status, desired = ds.status, ds.status.desired_number_scheduled
     if ds.spec.update_strategy.type != "RollingUpdate":
         raise RolloutError(ONLY_ROLLING)
     if status.observed_generation < ds.metadata.generation:
         return "Waiting for daemon set spec update to be observed...", False
     waiting = f'Waiting for daemon set "{ds.name}" rollout to finish: '
-    if status.updated_number_scheduled < wanted:
-        return f"{waiting}{status.updated_number_scheduled} out of {wanted} new pods have been updated...", False
-    if status.number_available < wanted:
-        return f"{waiting}{status.number_available} of {wanted} updated pods are available...", False
+    if status.updated_number_scheduled < desired:
+        return f"{waiting}{status.updated_number_scheduled} out of {desired} new pods have been updated...", False
+    if status.number_available < desired:
+        return f"{waiting}{status.number_available} of {desired} updated pods are available...", False
     return f'daemon set "{ds.name}" successfully rolled out', True

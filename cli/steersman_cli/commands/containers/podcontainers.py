@@ -32,7 +32,7 @@ async def pod_target(session: Session, client: AsyncClient, words: Sequence[str]
     return target, target.names[0]
 
 
-def container_of(pod: Pod, wanted: str) -> str:
+def container_of(pod: Pod, requested: str) -> str:
     """The named container, else the pod's default or first one, with a notice if there are others."""
     kinds = (
         ("", pod.spec.containers),
@@ -40,10 +40,10 @@ def container_of(pod: Pod, wanted: str) -> str:
         (" (ephem)", pod.spec.ephemeral_containers),
     )
     names = {container.name: mark for mark, containers in kinds for container in containers}
-    if wanted:
-        if wanted not in names:
-            raise click.ClickException(f"container {wanted} is not valid for pod {pod.name}")
-        return wanted
+    if requested:
+        if requested not in names:
+            raise click.ClickException(f"container {requested} is not valid for pod {pod.name}")
+        return requested
     default = pod.metadata.annotations.get("kubectl.kubernetes.io/default-container", "")
     if default in names:
         return default

@@ -56,14 +56,14 @@ async def _forward(session: Session, client: AsyncClient, what: str, ports: tupl
     )
     async with forward:
         for remote, local in forward.ports.items():
-            for one in addresses:
-                shown = f"[{one}]" if ":" in one else one
-                click.echo(f"Forwarding from {shown}:{local} -> {remote}")
+            for listen_address in addresses:
+                host = f"[{listen_address}]" if ":" in listen_address else listen_address
+                click.echo(f"Forwarding from {host}:{local} -> {remote}")
         await interrupted()
 
 
 def _pair(text: str, pod: Pod, service: Service | None) -> tuple[int, int]:
-    """The local and the pod's port that `8080:80`, `80`, `:80` or `8080:http` means."""
+    """Parse `8080:80`, `80`, `:80` or `8080:http` into the local port and the pod's port."""
     local, colon, remote = text.partition(":")
     remote = remote if colon else local
     try:

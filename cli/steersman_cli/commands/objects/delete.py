@@ -61,13 +61,13 @@ class Deletion:
     output: str | None = None
     quiet: bool = False
 
-    async def run(self, session: Session, client: AsyncClient, meant: Chosen, sources: tuple[str, ...] = ()) -> int:
-        """Delete what was chosen, each with the source that named it if any; report the failures last. Returns the
-        exit code.
+    async def run(self, session: Session, client: AsyncClient, selected: Chosen, sources: tuple[str, ...] = ()) -> int:
+        """Delete the selected objects, report failures last, and return the exit code. `sources` names the file of each
+        object.
         """
         failures = []
         waiting = []
-        for i, (target, namespace) in enumerate(meant):
+        for i, (target, namespace) in enumerate(selected):
             for name in target.names:
                 try:
                     uid = await self._delete(session, client, target, name, namespace)
@@ -81,14 +81,14 @@ class Deletion:
                     waiting.append((target, name, namespace, uid))
         print_errors(*failures)
         if self.wait:
-            at = ""
+            awaited = ""
             try:
                 async with asyncio.timeout(self.timeout or None):
                     for target, name, namespace, uid in waiting:
-                        at = f"{target.info.plural}/{name}"
+                        awaited = f"{target.info.plural}/{name}"
                         await client.wait_for_deletion(target.key, name, namespace, uid=uid, timeout=None)
             except TimeoutError:
-                raise click.ClickException(f"timed out waiting for the condition on {at}") from None
+                raise click.ClickException(f"timed out waiting for the condition on {awaited}") from None
         return 1 if failures else 0
 
     async def _delete(self, session: Session, client: AsyncClient, target: Target, name: str, namespace: str) -> str:
@@ -108,8 +108,8 @@ class Deletion:
         elif not self.quiet:
             how = ("force deleted" if self.force else "deleted") + (" (server dry run)" if self.dry_run else "")
             print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {how}')
-        going = result.outcome == "DELETING" and result.object is not None and not self.dry_run
-        return result.object.uid if going and result.object is not None else ""
+        terminating = result.outcome == "DELETING" and result.object is not None and not self.dry_run
+        return result.object.uid if terminating and result.object is not None else ""
 
 
 @click.command()
@@ -168,14 +168,14 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
 
     async def work(client: AsyncClient) -> int:
         if options["files"]:
-            found = read_manifests(options["files"], recursive=options["recursive"])
-            sources = tuple(manifest.source for manifest in found)
-            return await deletion.run(session, client, await targets_of(session, client, found), sources)
+            manifests = read_manifests(options["files"], recursive=options["recursive"])
+            sources = tuple(manifest.source for manifest in manifests)
+            return await deletion.run(session, client, await targets_of(session, client, manifests), sources)
         if not what:
             raise click.ClickException("You must provide one or more resources by argument or filename")
-        meant = await select_objects(session, client, what, options)
-        if not meant:
+        selected = await select_objects(session, client, what, options)
+        if not selected:
             click.echo("No resources found", err=True)
-        return await deletion.run(session, client, meant)
+        return await deletion.run(session, client, selected)
 
     return session.run(work)

@@ -31,22 +31,22 @@ def condition_of(text: str) -> Callable[[Document], bool]:
     if condition_type == "condition" and rest:
         return lambda document: has_condition(document, rest)
     if condition_type == "jsonpath" and rest:
-        path, found, value = rest.partition("}=")
-        path = path + "}" if found else path
-        if not found and not rest.startswith("{"):
-            path, found, value = rest.partition("=")
+        path, has_expected, value = rest.partition("}=")
+        path = path + "}" if has_expected else path
+        if not has_expected and not rest.startswith("{"):
+            path, has_expected, value = rest.partition("=")
         try:
-            wanted_path = relaxed(path)
+            json_path = relaxed(path)
         except JsonPathError as error:
             raise click.ClickException(str(error)) from error
         value = value.strip("'\"")
 
         def has_value(document: Document) -> bool:
             try:
-                values = wanted_path.values(document)
-            except JsonPathError:  # an index beyond what there is by now
+                values = json_path.values(document)
+            except JsonPathError:  # the list is still too short for the index
                 return False
-            return bool(values) and (not found or any(text_of(one) == value for one in values))
+            return bool(values) and (not has_expected or any(text_of(actual) == value for actual in values))
 
         return has_value
     raise click.UsageError(
@@ -94,10 +94,10 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
         )
 
     async def work(client: AsyncClient) -> int:
-        meant = await select_objects(session, client, what, options)
-        if not meant and not gone:
+        selected = await select_objects(session, client, what, options)
+        if not selected and not gone:
             raise click.ClickException("no matching resources found")
-        return await run_all(("", handle_object(client, *single)) for single in meant)
+        return await run_all(("", handle_object(client, *selection)) for selection in selected)
 
     return session.run(work)
 

@@ -47,21 +47,23 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
         @click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
         @selection_options
         @click.pass_obj
-        def run(session: Session, /, what: tuple[str, ...], **given: Any) -> int:
-            step = make(**{key: value for key, value in given.items() if key not in SELECTION_PARAMETERS})
+        def run(session: Session, /, what: tuple[str, ...], **parameters: Any) -> int:
+            step = make(**{key: value for key, value in parameters.items() if key not in SELECTION_PARAMETERS})
 
             async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
-                info, (called,) = target.info, target.names
+                info, (workload_name,) = target.info, target.names
                 if info.kind not in WORKLOADS:
-                    named = f'{info.plural} "{called}"'
+                    named = f'{info.plural} "{workload_name}"'
                     raise click.ClickException(refusal.format(kind=info.kind, name=named))
-                await step(client, await client.get(WORKLOADS[info.kind], called, namespace, timeout=session.timeout))
+                await step(
+                    client, await client.get(WORKLOADS[info.kind], workload_name, namespace, timeout=session.timeout)
+                )
 
             async def work(client: AsyncClient) -> int:
-                meant = await select_objects(session, client, what, given, unnamed=True)
-                if not meant:
+                selected = await select_objects(session, client, what, parameters, unnamed=True)
+                if not selected:
                     raise click.ClickException("no resources found")
-                return await run_all(("", handle_object(client, *single)) for single in meant)
+                return await run_all(("", handle_object(client, *selection)) for selection in selected)
 
             return session.run(work)
 
@@ -132,19 +134,19 @@ def history(revision: int) -> Step:
     """
 
     async def show(client: AsyncClient, workload: Workload) -> None:
-        known = await revisions(client, workload)
-        causes = {number: one.annotations.get(CHANGE_CAUSE, "") for number, one in known.items()}
+        by_number = await revisions(client, workload)
+        causes = {number: entry.annotations.get(CHANGE_CAUSE, "") for number, entry in by_number.items()}
         if not revision:
             click.echo(_label(workload))
             rows = [[str(number), cause or "<none>"] for number, cause in causes.items()]
             print_rows([["REVISION", "CHANGE-CAUSE"], *rows])
             click.echo()
             return
-        if revision not in known:
+        if revision not in by_number:
             raise click.ClickException("unable to find the specified revision")
         click.echo(f"{_label(workload)} with revision #{revision}")
-        noted = {CHANGE_CAUSE: causes[revision]} if causes[revision] and isinstance(workload, Deployment) else {}
-        click.echo(template_text(known[revision].template, noted))
+        annotations = {CHANGE_CAUSE: causes[revision]} if causes[revision] and isinstance(workload, Deployment) else {}
+        click.echo(template_text(by_number[revision].template, annotations))
 
     return show
 
@@ -169,15 +171,15 @@ def undo(to_revision: int) -> Step:
     return back
 
 
-def _paused(*, wanted: bool) -> Step:
+def _set_paused(*, paused: bool) -> Step:
     async def change(client: AsyncClient, workload: Workload) -> None:
         if not isinstance(workload, Deployment):
-            raise click.ClickException(f"{_named(workload)} {'pausing' if wanted else 'resuming'} is not supported")
-        if workload.spec.paused == wanted:
-            raise click.ClickException(f"{_named(workload)} is {'already' if wanted else 'not'} paused")
-        patch = {"spec": {"paused": wanted or None}}
+            raise click.ClickException(f"{_named(workload)} {'pausing' if paused else 'resuming'} is not supported")
+        if workload.spec.paused == paused:
+            raise click.ClickException(f"{_named(workload)} is {'already' if paused else 'not'} paused")
+        patch = {"spec": {"paused": paused or None}}
         await client.patch(Deployment, workload.name, patch, workload.namespace)
-        print_line(f"{_label(workload)} {'paused' if wanted else 'resumed'}")
+        print_line(f"{_label(workload)} {'paused' if paused else 'resumed'}")
 
     return change
 
@@ -190,7 +192,7 @@ def pause() -> Step:
     Examples:
       steer rollout pause deploy/web
     """
-    return _paused(wanted=True)
+    return _set_paused(paused=True)
 
 
 @_command("resume", refusal="{name} resuming is not supported")
@@ -201,7 +203,7 @@ def resume() -> Step:
     Examples:
       steer rollout resume deploy/web
     """
-    return _paused(wanted=False)
+    return _set_paused(paused=False)
 
 
 @_command("restart", refusal="{name} restarting is not supported")

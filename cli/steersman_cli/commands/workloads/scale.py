@@ -54,7 +54,7 @@ def scale(
         )
 
     async def work(client: AsyncClient) -> int:
-        meant = await select_objects(session, client, what, options)
-        return await run_all(("", handle_object(client, *single)) for single in meant)
+        selected = await select_objects(session, client, what, options)
+        return await run_all(("", handle_object(client, *selection)) for selection in selected)
 
     return session.run(work)
