@@ -16,6 +16,7 @@ from steersman._client.batches import PatchFormat, Propagation
 from steersman._client.pods import PodReference
 from steersman._client.results import ObjectList, WatchEvent, WriteResult
 from steersman._client.thread import LoopThread
+from steersman._client.waits import LONG_WAIT_S
 from steersman._objects import (
     Typed,
 )
@@ -115,12 +116,14 @@ class BlockingCalls:
         force: bool = False,
         field_manager: str = "",
         check: bool = False,
-        timeout: float = DEFAULT_TIMEOUT_S,
+        timeout: float | None = None,
+        wait: bool = False,
     ) -> builtins.list[WriteResult]:
         """Create or update the objects in a manifest, in the manifest's order.
 
         Returns a result for each object, including failures. With `check`, the first failure is raised instead, and
-        the objects after it are not applied.
+        the objects after it are not applied. `wait` implies `check`, and then calls `wait_for_rollout` for each Deployment,
+        StatefulSet and DaemonSet. `timeout` defaults to 30 seconds for each request, and 10 minutes for each rollout.
 
         `manifest` is YAML or JSON text, the `Path` of a file, an object, or several objects. `validation` says how to
         treat unknown fields: "STRICT" (the default), "WARN" or "IGNORE". With `server_side`, the applied fields belong
@@ -140,6 +143,7 @@ class BlockingCalls:
                 field_manager=field_manager,
                 check=check,
                 timeout=timeout,
+                wait=wait,
             )
         )
 
@@ -255,7 +259,7 @@ class BlockingCalls:
         name: str,
         namespace: str | None = None,
         *,
-        timeout: float | None = 600.0,
+        timeout: float | None = LONG_WAIT_S,
         on_progress: Callable[[str], object] | None = None,
     ) -> K:
         """Wait until a Deployment, StatefulSet or DaemonSet has rolled out its current spec, and return it.
@@ -684,7 +688,7 @@ class BlockingCalls:
         return self._thread.run(self._client.transfer_leader(name, timeout=timeout))
 
     def snapshot_parts(self) -> Iterator[cluster_pb2.SnapshotPart]:
-        """Stream a snapshot of the cluster's state, for `steersman_common.snapshots.save`. A broken stream raises ApiError."""
+        """Stream a snapshot of the cluster's state, for `steersman.snapshots.save`. A broken stream raises ApiError."""
         return self._thread.iterate(self._client.snapshot_parts())
 
     def create_join_token(

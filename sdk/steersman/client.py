@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Self
 
 from steersman import config
-from steersman._client.base import encode, type_of
+from steersman._client.base import adopt_methods, encode, type_of
 from steersman._client.batches import PatchFormat, Propagation
 from steersman._client.cluster import Cluster
 from steersman._client.containers import Containers
@@ -29,6 +29,7 @@ from steersman._client.results import ObjectList, WatchEvent, WriteResult
 from steersman._client.watches import RESUME_BACKOFF_S
 from steersman._client.writes import Writes
 from steersman.answers import Answer, Finding
+from steersman.clock import Entropy, SystemEntropy
 from steersman.errors import ApiError
 from steersman.manifests import Document, manifests
 from steersman.traces import Trace
@@ -44,11 +45,13 @@ __all__ = [
     "AsyncClient",
     "Document",
     "Duplex",
+    "Entropy",
     "Finding",
     "KubeObject",
     "ObjectList",
     "PatchFormat",
     "Propagation",
+    "SystemEntropy",
     "Trace",
     "Undoing",
     "WatchEvent",
@@ -59,6 +62,7 @@ __all__ = [
 ]
 
 
+@adopt_methods
 class AsyncClient(Writes, Containers, Insight, Cluster):
     """The asyncio client for one cluster. Create it with `connect`.
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from steersman._blocking import BlockingCalls
+from steersman._client.base import adopt_methods
 from steersman._client.thread import shared_thread
 from steersman.answers import Answer, Finding
 from steersman.client import AsyncClient, ObjectList, WatchEvent, WriteResult
@@ -40,6 +41,7 @@ __all__ = [
 R = TypeVar("R")
 
 
+@adopt_methods
 class Client(BlockingCalls):
     """The blocking, thread-safe client for one cluster.
 

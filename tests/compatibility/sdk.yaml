@@ -121,6 +121,7 @@ steersman.client.AsyncClient.why: 'async (kind, name, namespace=None, *, at=''''
 steersman.client.AsyncClient.why_url: 'async (url, namespace=''default'', *, timeout=30.0)'
 steersman.client.DEFAULT_TIMEOUT_S: value
 steersman.client.Duplex: steersman.transport.Duplex
+steersman.client.Entropy: steersman.clock.Entropy
 steersman.client.Finding: steersman.answers.Finding
 steersman.client.GrpcTransport: steersman.transport.GrpcTransport
 steersman.client.KubeObject: steersman.types.meta.KubeObject
@@ -128,6 +129,7 @@ steersman.client.ObjectList: 'class (items, revision, continue_token='''')'
 steersman.client.ObjectList.__iter__: ()
 steersman.client.ObjectList.__len__: ()
 steersman.client.RESUME_BACKOFF_S: value
+steersman.client.SystemEntropy: steersman.clock.SystemEntropy
 steersman.client.Trace: steersman.traces.Trace
 steersman.client.Transport: steersman.transport.Transport
 steersman.client.Undoing: steersman.undoing.Undoing

@@ -32,6 +32,7 @@ else:  # defaults need Python 3.13
 
     K = TypeVar("K")
 
+T = TypeVar("T")
 Kind = type[Any] | str
 
 # The blocking client collects warnings here, because its caller's stack is in another thread.
@@ -70,6 +71,15 @@ async def call_back(function: Callable[[Any], object], argument: object) -> Any:
     """Call a user's function, which may be a coroutine function."""
     result = function(argument)
     return await result if inspect.isawaitable(result) else result
+
+
+def adopt_methods(cls: type[T]) -> type[T]:
+    """Make the methods of private base classes a class's own, so that `help`, `vars` and errors show the public name."""
+    for name, method in inspect.getmembers(cls, inspect.isfunction):
+        if not name.startswith("_"):
+            method.__qualname__ = f"{cls.__name__}.{name}"
+            setattr(cls, name, method)
+    return cls
 
 
 class ClientBase:

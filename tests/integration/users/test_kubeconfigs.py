@@ -203,7 +203,7 @@ async def test_only_the_rest_port_accepts_a_token_alone_and_only_for_users_servi
 
 
 @pytest.fixture
-def in_pod(site: Any, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def in_pod(site: Any, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Make `home` both the service account's directory and the user's home."""
     (home / "namespace").write_text("team")
     monkeypatch.setattr(config, "_SERVICE_ACCOUNT", home)
