@@ -11,12 +11,15 @@ from pathlib import Path
 from typing import Any, Literal, cast, overload
 
 from steersman import streams
-from steersman._client.base import K, Kind
+from steersman._client.base import (
+    K,
+    Kind,
+)
 from steersman._client.batches import PatchFormat, Propagation
 from steersman._client.pods import PodReference
 from steersman._client.results import ObjectList, WatchEvent, WriteResult
 from steersman._client.thread import LoopThread
-from steersman._client.waits import LONG_WAIT_S
+from steersman._client.waits import LONG_WAIT_S, UNSET_TIMEOUT
 from steersman._objects import (
     Typed,
 )
@@ -116,7 +119,7 @@ class BlockingCalls:
         force: bool = False,
         field_manager: str = "",
         check: bool = False,
-        timeout: float | None = None,
+        timeout: float = UNSET_TIMEOUT,
         wait: bool = False,
     ) -> builtins.list[WriteResult]:
         """Create or update the objects in a manifest, in the manifest's order.
@@ -210,7 +213,7 @@ class BlockingCalls:
         revision: int = 0,
         cause: int = 0,
         dry_run: bool = False,
-        timeout: float | None = None,
+        timeout: float = UNSET_TIMEOUT,
         wait: bool = False,
     ) -> WriteResult:
         """Delete an object. The outcome is DELETING while finalizers or a grace period delay the deletion.

@@ -68,7 +68,7 @@ steersman.client.AsyncClient: 'class (transport, *, namespace=''default'', actor
 steersman.client.AsyncClient.__aenter__: async ()
 steersman.client.AsyncClient.acting_as: (actor)
 steersman.client.AsyncClient.add_member: 'async (name, raft_address, *, timeout=30.0)'
-steersman.client.AsyncClient.apply: 'async (manifest, *, namespace='''', dry_run=False, validation='''', server_side=False, force=False, field_manager='''', check=False, timeout=30.0)'
+steersman.client.AsyncClient.apply: 'async (manifest, *, namespace='''', dry_run=False, validation='''', server_side=False, force=False, field_manager='''', check=False, timeout=30.0, wait=False)'
 steersman.client.AsyncClient.attach: async (start)
 steersman.client.AsyncClient.batch: 'async (writes, *, timeout=30.0)'
 steersman.client.AsyncClient.bind: 'async (places, *, together=False, timeout=30.0)'
@@ -81,7 +81,7 @@ steersman.client.AsyncClient.copy_to: 'async (pod, source, target, *, namespace=
 steersman.client.AsyncClient.create: 'async (obj, *, namespace='''', cause=0, dry_run=False, timeout=30.0)'
 steersman.client.AsyncClient.create_join_token: 'async (*, ttl_seconds=0, uses=0, description='''', timeout=30.0, control=False)'
 steersman.client.AsyncClient.create_request: '(obj, namespace='''', *, subresource='''', name='''', cause=0)'
-steersman.client.AsyncClient.delete: 'async (kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False, timeout=None, wait=False)'
+steersman.client.AsyncClient.delete: 'async (kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False, timeout=30.0, wait=False)'
 steersman.client.AsyncClient.delete_request: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False)'
 steersman.client.AsyncClient.exec: async (start)
 steersman.client.AsyncClient.get: 'async (kind, name, namespace=None, *, subresource='''', revision=0, at='''', timeout=30.0)'
@@ -820,7 +820,7 @@ steersman.sync.Client: class (make)
 steersman.sync.Client.__enter__: ()
 steersman.sync.Client.acting_as: (actor)
 steersman.sync.Client.add_member: '(name, raft_address, *, timeout=30.0)'
-steersman.sync.Client.apply: '(manifest, *, namespace='''', dry_run=False, validation='''', server_side=False, force=False, field_manager='''', check=False, timeout=30.0)'
+steersman.sync.Client.apply: '(manifest, *, namespace='''', dry_run=False, validation='''', server_side=False, force=False, field_manager='''', check=False, timeout=30.0, wait=False)'
 steersman.sync.Client.batch: '(writes, *, timeout=30.0)'
 steersman.sync.Client.bind: '(places, *, together=False, timeout=30.0)'
 steersman.sync.Client.call: (work)
@@ -833,7 +833,7 @@ steersman.sync.Client.copy_to: '(pod, source, target, *, namespace='''', contain
 steersman.sync.Client.create: '(obj, *, namespace='''', cause=0, dry_run=False, timeout=30.0)'
 steersman.sync.Client.create_join_token: '(*, ttl_seconds=0, uses=0, description='''', timeout=30.0, control=False)'
 steersman.sync.Client.create_request: '(obj, namespace='''', *, subresource='''', name='''', cause=0)'
-steersman.sync.Client.delete: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False, timeout=None, wait=False)'
+steersman.sync.Client.delete: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False, timeout=30.0, wait=False)'
 steersman.sync.Client.delete_request: '(kind, name, namespace=None, *, propagation='''', grace=None, uid='''', revision=0, cause=0, dry_run=False)'
 steersman.sync.Client.get: '(kind, name, namespace=None, *, subresource='''', revision=0, at='''', timeout=30.0)'
 steersman.sync.Client.history: '(kind, name, namespace=None, *, limit=0, timeout=30.0)'

@@ -78,6 +78,8 @@ def write() -> None:
         for node in ast.parse(inspect.getsource(sys.modules[owner.__module__])).body:
             if isinstance(node, ast.Import | ast.ImportFrom) and "__future__" not in ast.unparse(node):
                 imports.add(f"{ast.unparse(node)}\n")
+            elif isinstance(node, ast.AnnAssign):  # a constant, which may be a parameter's default
+                imports.add(f"from {owner.__module__} import {node.target.id}\n")
     PATH.write_text(HEADER + "".join(sorted(imports)) + class_source())
     for command in ("check --fix --select I", "check --fix --select I,F401", "format"):
         subprocess.run([sys.executable, "-m", "ruff", *command.split(), "--quiet", PATH], check=True)

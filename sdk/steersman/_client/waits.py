@@ -18,10 +18,23 @@ from steersman._client.rollouts import WORKLOADS, has_rollouts, rollout_state
 from steersman._timeouts import time_limit
 from steersman.errors import ApiError, RolloutError
 from steersman.manifests import Document
+from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
 LONG_WAIT_S: Final = 600.0  # a Deployment's default progress deadline, and well above a pod's grace period
 _CONDITION: Final = re.compile(r"(?!delete$|create$)[\w./-]+(=(?i:true|false|unknown))?")
+
+
+class _UnsetTimeout(float):
+    """The default time-out of a request, distinguishable from the same number passed by a caller."""
+
+
+UNSET_TIMEOUT: Final = _UnsetTimeout(DEFAULT_TIMEOUT_S)
+
+
+def wait_timeout(timeout: float) -> float:
+    """Return how long a write with `wait=True` waits. The default for requests would be too short."""
+    return LONG_WAIT_S if timeout is UNSET_TIMEOUT else timeout
 
 
 class Waits(Reads):

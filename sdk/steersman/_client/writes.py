@@ -20,7 +20,7 @@ from steersman._client.base import K, Kind, call_back, encode, type_of, warn_cal
 from steersman._client.batches import Batches, PatchFormat, Propagation
 from steersman._client.results import WriteResult, write_result
 from steersman._client.rollouts import has_rollouts
-from steersman._client.waits import LONG_WAIT_S, Waits
+from steersman._client.waits import UNSET_TIMEOUT, Waits, wait_timeout
 from steersman._client.watches import Backoff
 from steersman._objects import (
     Typed,
@@ -150,7 +150,7 @@ class Writes(Waits, Batches):
         force: bool = False,
         field_manager: str = "",
         check: bool = False,
-        timeout: float | None = None,
+        timeout: float = UNSET_TIMEOUT,
         wait: bool = False,
     ) -> builtins.list[WriteResult]:
         """Create or update the objects in a manifest, in the manifest's order.
@@ -180,7 +180,7 @@ class Writes(Waits, Batches):
                 force=force,
             )
             try:
-                response = await self._objects("Apply", request, DEFAULT_TIMEOUT_S if timeout is None else timeout)
+                response = await self._objects("Apply", request, timeout)
             except ApiError as error:
                 if check or wait:
                     raise
@@ -192,7 +192,7 @@ class Writes(Waits, Batches):
         for result in results if wait and not dry_run else ():
             if (obj := result.object) is not None and has_rollouts(obj):
                 await self.wait_for_rollout(
-                    f"apps/v1/{obj.kind}", obj.name, obj.namespace, timeout=timeout or LONG_WAIT_S
+                    f"apps/v1/{obj.kind}", obj.name, obj.namespace, timeout=wait_timeout(timeout)
                 )
         return results
 
@@ -266,7 +266,7 @@ class Writes(Waits, Batches):
         revision: int = 0,
         cause: int = 0,
         dry_run: bool = False,
-        timeout: float | None = None,
+        timeout: float = UNSET_TIMEOUT,
         wait: bool = False,
     ) -> WriteResult:
         """Delete an object. The outcome is DELETING while finalizers or a grace period delay the deletion.
@@ -285,10 +285,10 @@ class Writes(Waits, Batches):
             cause=cause,
             dry_run=dry_run,
         )
-        result = write_result(await self._objects("Delete", request, DEFAULT_TIMEOUT_S if timeout is None else timeout))
+        result = write_result(await self._objects("Delete", request, timeout))
         if not wait or dry_run or result.outcome != "DELETING" or result.object is None:
             return result
-        await self.wait_for_deletion(kind, name, namespace, uid=result.object.uid, timeout=timeout or LONG_WAIT_S)
+        await self.wait_for_deletion(kind, name, namespace, uid=result.object.uid, timeout=wait_timeout(timeout))
         return WriteResult("DELETED", result.object, result.warnings)
 
     async def _read(self, kind: Kind, name: str, namespace: str | None, timeout: float) -> pb.Object:
