@@ -24,8 +24,8 @@ def completion(shell: str) -> None:
       source <(steer completion bash)
       steer completion fish > ~/.config/fish/completions/steer.fish
     """
-    made = get_completion_class(shell)
-    assert made is not None  # the choices are click's
+    completion_class = get_completion_class(shell)
+    assert completion_class is not None  # click supports every shell in SHELLS
     name = program()
     variable = f"_{name}_COMPLETE".replace("-", "_").upper()
-    click.echo(made(click.get_current_context().find_root().command, {}, name, variable).source())
+    click.echo(completion_class(click.get_current_context().find_root().command, {}, name, variable).source())

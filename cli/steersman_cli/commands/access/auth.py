@@ -2,10 +2,10 @@
 
     steer auth can-i list pods               yes, or no and exit code 1
     steer auth can-i get pods/log web -n shop
-    steer auth can-i get /metrics            a path that is no resource
-    steer auth can-i --list                  everything, as the server's roles say
+    steer auth can-i get /metrics            a non-resource URL
+    steer auth can-i --list                  every action that the user's roles allow
 
-The server answers from the same rules by which it would decide about the request itself (SelfSubjectAccessReview).
+The server answers a SelfSubjectAccessReview with the same rules that would authorize the request itself.
 """
 
 from __future__ import annotations
@@ -77,8 +77,8 @@ def can_i(
         raise click.UsageError("specify a VERB and a resource TYPE or URL PATH, such as `get pods`, or use --list")
 
     async def ask(client: AsyncClient) -> Mapping[str, Any]:
-        place = "" if all_namespaces else session.namespace
-        spec = await _spec(session, client, verb, resource, name or "", subresource, place)
+        namespace = "" if all_namespaces else session.namespace
+        spec = await _review_spec(session, client, verb, resource, name or "", subresource, namespace)
         review = {"apiVersion": GROUP_VERSION, "kind": "SelfSubjectAccessReview", "spec": spec}
         status: Mapping[str, Any] = (await client.create(review, timeout=session.timeout)).get("status", {})
         return status
@@ -86,8 +86,8 @@ def can_i(
     status = session.run(ask)
     allowed = bool(status.get("allowed"))
     if not quiet:
-        why = status.get("reason") or status.get("evaluationError")
-        print_line("yes" if allowed else f"no - {why}" if why else "no")
+        reason = status.get("reason") or status.get("evaluationError")
+        print_line("yes" if allowed else f"no - {reason}" if reason else "no")
     if not allowed:
         sys.exit(1)
 
@@ -117,7 +117,7 @@ def whoami(session: Session, output: str | None) -> None:
     print_rows(rows)
 
 
-async def _spec(
+async def _review_spec(
     session: Session,
     client: AsyncClient,
     verb: str,
@@ -130,18 +130,18 @@ async def _spec(
         return {"nonResourceAttributes": {"path": resource, "verb": verb}}
     plural, slash, rest = resource.partition("/")
     try:
-        found = await session.kind(client, plural)
+        info = await session.kind(client, plural)
     except click.ClickException as error:
         if plural != "*":
             click.echo("Warning: " + error.message.replace('"', "'") + "\n", err=True)
         group, namespaced = plural.partition(".")[2], True
         plural = plural.partition(".")[0]
     else:
-        group, namespaced = found.api_version.rpartition("/")[0], found.namespaced
+        group, namespaced = info.api_version.rpartition("/")[0], info.namespaced
         if not namespaced and namespace:
-            click.echo(f"Warning: resource '{found.plural}' is not namespace scoped\n", err=True)
-        plural = found.plural
-        if slash and not subresource and rest not in found.subresources:
+            click.echo(f"Warning: resource '{info.plural}' is not namespace scoped\n", err=True)
+        plural = info.plural
+        if slash and not subresource and rest not in info.subresources:
             # `pods/log` is a subresource, `pods/web` an object.
             slash, name = "", name or rest
     attributes = {
@@ -171,17 +171,20 @@ def _rows(status: Mapping[str, Any]) -> list[list[str]]:
         for group in rule.get("apiGroups") or ("",):
             for resource in rule.get("resources") or ():
                 plural, slash, subresource = resource.partition("/")
-                shown = f"{plural}.{group}{slash}{subresource}" if group else resource
-                key = shown, "[]", _bracketed(rule.get("resourceNames") or ())
+                qualified = f"{plural}.{group}{slash}{subresource}" if group else resource
+                key = qualified, "[]", _bracketed(rule.get("resourceNames") or ())
                 verbs.setdefault(key, {}).update(dict.fromkeys(rule.get("verbs") or ()))
     for rule in status.get("nonResourceRules") or ():
         for path in rule.get("nonResourceURLs") or ():
             verbs.setdefault(("", f"[{path}]", "[]"), {}).update(dict.fromkeys(rule.get("verbs") or ()))
     header = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"]
-    return [header, *([*key, _bracketed(tuple(found))] for key, found in sorted(verbs.items(), key=_order))]
+    return [
+        header,
+        *([*key, _bracketed(tuple(allowed))] for key, allowed in sorted(verbs.items(), key=_resources_first)),
+    ]
 
 
-def _order(item: tuple[tuple[str, str, str], Any]) -> tuple[bool, tuple[str, str, str]]:
+def _resources_first(item: tuple[tuple[str, str, str], Any]) -> tuple[bool, tuple[str, str, str]]:
     return not item[0][0], item[0]
 
 

@@ -1,7 +1,7 @@
 """`config`: select the default cluster and namespace.
 
-A context is a cluster of `steer`'s own configuration file (`steersman.config`). kubectl's is written by `steer
-kubeconfig`.
+A context is a cluster in `steer`'s own configuration file (`steersman.config`). `steer kubeconfig` writes kubectl's
+configuration.
 """
 
 from __future__ import annotations
@@ -72,9 +72,9 @@ def get_contexts(session: Session, output: str | None, no_headers: bool) -> None
         return
     rows = [] if no_headers else [["CURRENT", "NAME", "MEMBERS", "NAMESPACE"]]
     for name in sorted(document["clusters"]):
-        found = configuration.load(session.config, name)
+        cluster = configuration.load(session.config, name)
         mark = "*" if name == document.get("current") else ""
-        rows.append([mark, name, ",".join(found.members), found.namespace])
+        rows.append([mark, name, ",".join(cluster.members), cluster.namespace])
     print_rows(rows)
 
 
@@ -109,6 +109,6 @@ def set_context(session: Session, name: str | None, current: bool) -> None:
         raise click.UsageError("specify either a context NAME or --current")
     if not session.explicit_namespace:
         raise click.UsageError("specify the new default namespace with --namespace")
-    found = configuration.load(session.config, name or "")
-    configuration.save(replace(found, namespace=session.namespace), session.config, make_current=False)
-    print_line(f'Context "{found.name}" modified.')
+    cluster = configuration.load(session.config, name or "")
+    configuration.save(replace(cluster, namespace=session.namespace), session.config, make_current=False)
+    print_line(f'Context "{cluster.name}" modified.')

@@ -41,16 +41,18 @@ def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, ou
     if server and not server.startswith("https://"):
         raise click.UsageError(f"--server {server!r} must be a URL such as https://HOST:6443")
     cluster = configuration.load(session.config, session.cluster)
-    made = kube.document(cluster, server)
+    document = kube.document(cluster, server)
     if session.namespace:
-        made["contexts"][0]["context"]["namespace"] = session.namespace
+        document["contexts"][0]["context"]["namespace"] = session.namespace
     if not merge and path is None:
-        click.echo(json.dumps(made, indent=2) if output == "json" else yaml.safe_dump(made, sort_keys=False).rstrip())
+        click.echo(
+            json.dumps(document, indent=2) if output == "json" else yaml.safe_dump(document, sort_keys=False).rstrip()
+        )
         return
     target = path or kube.default_path()
     if merge:
-        made = kube.merged(kube.read(target), made)
+        document = kube.merged(kube.read(target), document)
     elif target.exists():
         raise click.ClickException(f"{target} already exists: use --merge to add the cluster to it")
-    kube.write(target, made)
-    click.echo(f"wrote {target}: context {made['current-context']}")
+    kube.write(target, document)
+    click.echo(f"wrote {target}: context {document['current-context']}")

@@ -92,7 +92,7 @@ def add(
         raise click.UsageError(f"--server {server!r} must be a URL such as https://HOST:6443")
     if path is not None and path.exists():
         raise click.ClickException(f"{path} already exists: choose another file")
-    namespace = session.namespace  # only one from the command line
+    namespace = session.namespace  # empty unless --namespace was passed
     request = pb.AddUserRequest(name=name, groups=groups, ttl_seconds=int(ttl or 0), without_certificate=no_certificate)
 
     async def work(client: AsyncClient) -> tuple[pb.AddUserResponse, list[Document], list[Document]]:
@@ -104,8 +104,8 @@ def add(
             await client.apply(bindings, check=True)
         return issued, bindings, await _bindings_if_allowed(client)
 
-    issued, bindings, everyones = session.run(work)
-    all_roles = list(dict.fromkeys(map(_role_of, [*bindings, *_granted(everyones, name, groups)])))
+    issued, bindings, all_bindings = session.run(work)
+    all_roles = list(dict.fromkeys(map(_role_of, [*bindings, *_granted(all_bindings, name, groups)])))
     if no_certificate and output == "json":
         print_json({"name": name, "roles": all_roles})
     elif not no_certificate:
@@ -263,10 +263,10 @@ async def _role_kind(client: AsyncClient, role: str, namespace: str) -> str:
 
 
 def _binding(name: str, role_kind: str, role: str, namespace: str) -> Document:
-    plain = re.sub(r"[^\w.@-]", "-", name, flags=re.ASCII)[:100]
-    if plain != name:  # different users must not share a binding
-        plain += "-" + hashlib.sha256(name.encode()).hexdigest()[:8]
-    metadata = {"name": f"user:{plain}:{role}", "labels": MANAGED_BY}
+    safe_name = re.sub(r"[^\w.@-]", "-", name, flags=re.ASCII)[:100]
+    if safe_name != name:  # different users must not share a binding
+        safe_name += "-" + hashlib.sha256(name.encode()).hexdigest()[:8]
+    metadata = {"name": f"user:{safe_name}:{role}", "labels": MANAGED_BY}
     return {
         "apiVersion": f"{RBAC}/v1",
         "kind": "RoleBinding" if namespace else "ClusterRoleBinding",

@@ -153,34 +153,36 @@ def create(session: Session, ttl: str, uses: int, description: str, control: boo
     ttl_seconds = int(seconds_of(ttl))
 
     async def work(client: AsyncClient) -> tuple[pb.JoinToken, pb.ClusterStatus]:
-        made = await client.create_join_token(
+        issued = await client.create_join_token(
             ttl_seconds=ttl_seconds, uses=uses, description=description, control=control
         )
-        if control and not made.control:
+        if control and not issued.control:
             raise click.ClickException("the cluster's release has no tokens for control hosts: upgrade it first")
-        return made, await client.cluster_status()
+        return issued, await client.cluster_status()
 
-    made, answer = session.run(work)
+    issued, answer = session.run(work)
     servers = [member.grpc_address for member in answer.members if member.grpc_address]
-    join_token = JoinToken(made.ca_hash, made.token)
+    join_token = JoinToken(issued.ca_hash, issued.token)
     if output == "json":
         print_json(
             {
-                "token": made.token,
-                "caHash": made.ca_hash,
-                "expires": made.expires,
+                "token": issued.token,
+                "caHash": issued.ca_hash,
+                "expires": issued.expires,
                 "members": servers,
                 "joinToken": str(join_token),
             }
         )
         return
-    click.echo(made.token)
+    click.echo(issued.token)
     click.echo(
         f"On the new host, run:\n  {join_token.command(servers[0] if servers else 'SERVER', control=control)}", err=True
     )
     if not control:
-        where = " ".join(f"--server {address}" for address in servers)
-        run = f"steer-node run --name NAME --address ADDRESS {where} --token-file FILE --ca-hash {made.ca_hash}"
+        server_flags = " ".join(f"--server {address}" for address in servers)
+        run = (
+            f"steer-node run --name NAME --address ADDRESS {server_flags} --token-file FILE --ca-hash {issued.ca_hash}"
+        )
         click.echo(f"To start an agent without systemd, run:\n  {run}", err=True)
 
 
@@ -200,7 +202,7 @@ def list_tokens(session: Session, output: str) -> None:
             "Cluster", "ListJoinTokens", pb.ListJoinTokensRequest(), timeout=session.timeout
         )
 
-    found = session.run(work).tokens
+    entries = session.run(work).tokens
     if output == "json":
         tokens = [
             {
@@ -210,12 +212,12 @@ def list_tokens(session: Session, output: str) -> None:
                 "description": entry.description,
                 "control": entry.control,
             }
-            for entry in found
+            for entry in entries
         ]
         print_json({"tokens": tokens})
         return
     rows = [["ID", "EXPIRES", "USES LEFT", "DESCRIPTION", "ADMITS"]]
-    for entry in found:
+    for entry in entries:
         rows.append(
             [
                 entry.token.partition(".")[0],

@@ -60,7 +60,7 @@ def doctor(
       steer doctor --only cluster -o json
       steer doctor --image ghcr.io/acme/web:v1
     """
-    wanted = [reference.parse(image) for image in (*([DEFAULT_IMAGE] if registry else []), *images)]
+    references = [reference.parse(image) for image in (*([DEFAULT_IMAGE] if registry else []), *images)]
     machine = _machine()
     config, config_problem = _load(session, required=only == "cluster" or machine is None)
     sections: dict[str, list[Finding]] = {}
@@ -72,8 +72,8 @@ def doctor(
     if only != "machine":
         sections["cluster"] = config_problem if config is None else _check_cluster(session, config, machine)
         sections["cluster"] = _without_repeats(sections["cluster"], sections.get("machine", []))
-    if wanted:
-        sections["registry"] = list(map(registries.check, wanted))
+    if references:
+        sections["registry"] = list(map(registries.check, references))
     counts = Counter(finding.status for findings in sections.values() for finding in findings)
     if output == "json":
         print_json(_document(sections, counts, config))
@@ -88,7 +88,10 @@ def _machine() -> Machine | None:
 
 
 def _load(session: Session, *, required: bool) -> tuple[configuration.ClusterConfig | None, list[Finding]]:
-    """The current cluster, or why there is none. Having none is an error only if a cluster is `required` or named."""
+    """Load the current cluster's configuration, or return a finding that explains its absence.
+
+    Having no cluster is an error only if a cluster is `required` or named on the command line.
+    """
     path = session.config or configuration.default_path()
     try:
         if not (required or session.cluster or session.config or configuration.read(path).get("current")):
@@ -105,10 +108,10 @@ def _check_cluster(session: Session, config: configuration.ClusterConfig, machin
     return asyncio.run(cluster.check(config, path, os.environ, SystemClock(), session.acting))
 
 
-def _without_repeats(findings: Sequence[Finding], of_machine: Sequence[Finding]) -> list[Finding]:
+def _without_repeats(findings: Sequence[Finding], machine_findings: Sequence[Finding]) -> list[Finding]:
     """Drop the cluster findings that repeat a problem of this machine, as reported by the nodes that run on it."""
-    shown = tuple(f": {finding.message}" for finding in of_machine if finding.is_problem)
-    return [finding for finding in findings if not finding.message.endswith(shown)]
+    suffixes = tuple(f": {finding.message}" for finding in machine_findings if finding.is_problem)
+    return [finding for finding in findings if not finding.message.endswith(suffixes)]
 
 
 def _document(

@@ -20,32 +20,31 @@ RETRY_S = 1.0  # between tries to evict a pod that a disruption budget protects
 
 
 def _dry_run_suffix(dry_run: str) -> str:
-    """The suffix of a line in a dry run."""
     return {"server": " (server dry run)", "client": " (dry run)"}.get(dry_run, "")
 
 
-async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dry_run: str = "none") -> None:
+async def _set_unschedulable(client: AsyncClient, name: str, *, unschedulable: bool, dry_run: str = "none") -> None:
     node = await client.get(Node, name)
-    word = ("cordoned" if wanted else "uncordoned") + _dry_run_suffix(dry_run)
-    if node.spec.unschedulable == wanted:
-        print_line(f"node/{name} already {word}")
+    outcome = ("cordoned" if unschedulable else "uncordoned") + _dry_run_suffix(dry_run)
+    if node.spec.unschedulable == unschedulable:
+        print_line(f"node/{name} already {outcome}")
         return
     if dry_run != "client":
-        await client.patch(Node, name, {"spec": {"unschedulable": wanted or None}}, dry_run=dry_run == "server")
-    print_line(f"node/{name} {word}")
+        await client.patch(Node, name, {"spec": {"unschedulable": unschedulable or None}}, dry_run=dry_run == "server")
+    print_line(f"node/{name} {outcome}")
 
 
 async def _selected_nodes(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
-    """The nodes named, or those with some labels. Raises click.ClickException: neither or both are given."""
+    """Return the named nodes, or the nodes that match the selector. Exactly one of the two must be set."""
     if bool(names) == bool(selector):
         raise click.UsageError("specify either node names or --selector")
     return names or tuple(node.name for node in (await client.list(Node, labels=selector)).items)
 
 
-def _schedulable(session: Session, names: tuple[str, ...], selector: str, *, wanted: bool) -> None:
+def _set_nodes_unschedulable(session: Session, names: tuple[str, ...], selector: str, *, unschedulable: bool) -> None:
     async def work(client: AsyncClient) -> None:
         for name in await _selected_nodes(client, names, selector):
-            await _set_unschedulable(client, name, wanted=wanted)
+            await _set_unschedulable(client, name, unschedulable=unschedulable)
 
     session.run(work)
 
@@ -61,7 +60,7 @@ def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
     Examples:
       steer cordon node-1
     """
-    _schedulable(session, names, selector, wanted=True)
+    _set_nodes_unschedulable(session, names, selector, unschedulable=True)
 
 
 @click.command()
@@ -75,7 +74,7 @@ def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
     Examples:
       steer uncordon node-1
     """
-    _schedulable(session, names, selector, wanted=False)
+    _set_nodes_unschedulable(session, names, selector, unschedulable=False)
 
 
 @click.command()
@@ -113,10 +112,10 @@ def drain(session: Session, /, names: tuple[str, ...], selector: str, **options:
     """
 
     async def work(client: AsyncClient) -> None:
-        meant = await _selected_nodes(client, names, selector)
-        for name in meant:  # all first: pods that leave one would go to the next
-            await _set_unschedulable(client, name, wanted=True, dry_run=options["dry_run"])
-        for name in meant:
+        nodes = await _selected_nodes(client, names, selector)
+        for name in nodes:  # cordon all nodes first, so that evicted pods do not move to the next node to be drained
+            await _set_unschedulable(client, name, unschedulable=True, dry_run=options["dry_run"])
+        for name in nodes:
             await _evict_all(client, name, **options)
 
     session.run(work)
@@ -133,14 +132,14 @@ async def drain_node(
     grace_period: int = -1,
     timeout: float = 0.0,
 ) -> None:
-    """Cordon a node and evict its pods; by default all but those of DaemonSets, as for a node that goes for good.
+    """Cordon a node and evict its pods. The defaults suit removing the node: only DaemonSet pods stay.
 
-    `grace_period` is in seconds, -1: each pod's own; `timeout` in seconds, 0: as long as it takes.
+    Both times are in seconds. A `grace_period` of -1 uses each pod's own. A `timeout` of 0 means no limit.
 
     Raises:
-        click.ClickException: pods stand in the way, or it took too long; the node stays cordoned.
+        click.ClickException: some pods may not be evicted, or the timeout passed. The node stays cordoned.
     """
-    await _set_unschedulable(client, name, wanted=True)
+    await _set_unschedulable(client, name, unschedulable=True)
     await _evict_all(
         client,
         name,
@@ -166,28 +165,30 @@ async def _evict_all(
     dry_run: str = "none",
 ) -> None:
     pods = (await client.list(Pod, labels=pod_selector, fields=f"spec.nodeName={name}")).items
-    leaving, daemons, alone, local = _partition_pods(list(pods))
+    to_evict, daemons, unmanaged, with_local_data = _partition_pods(list(pods))
     problems = []
     if daemons and not ignore_daemonsets:
         problems.append(
             f"cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): {', '.join(daemons)}"
         )
-    if alone and not force:
-        problems.append(f"cannot delete Pods that declare no controller (use --force to override): {', '.join(alone)}")
-    if local and not delete_emptydir_data:
+    if unmanaged and not force:
         problems.append(
-            f"cannot delete Pods with local storage (use --delete-emptydir-data to override): {', '.join(local)}"
+            f"cannot delete Pods that declare no controller (use --force to override): {', '.join(unmanaged)}"
+        )
+    if with_local_data and not delete_emptydir_data:
+        problems.append(
+            f"cannot delete Pods with local storage (use --delete-emptydir-data to override): {', '.join(with_local_data)}"
         )
     if problems:
         raise click.ClickException(f'unable to drain node "{name}" due to error: {", ".join(problems)}')
     if dry_run != "none":
-        for pod in leaving:
+        for pod in to_evict:
             print_line(f"evicting pod {pod.namespace}/{pod.name}{_dry_run_suffix(dry_run)}")
         print_line(f"node/{name} drained{_dry_run_suffix(dry_run)}")
         return
     try:
         async with asyncio.timeout(timeout or None):
-            await asyncio.gather(*(_evict(client, pod, grace_period) for pod in leaving))
+            await asyncio.gather(*(_evict(client, pod, grace_period) for pod in to_evict))
     except TimeoutError:
         raise click.ClickException(f"node {name} was not drained within {timeout:g} s") from None
     print_line(f"node/{name} drained")
@@ -197,21 +198,21 @@ def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], l
     """Return the pods to evict, and the names of DaemonSet pods, of pods without a controller, and of pods with local
     data.
     """
-    leaving, daemons, alone, local = [], [], [], []
+    to_evict, daemons, unmanaged, with_local_data = [], [], [], []
     for pod in pods:
         owner = pod.metadata.controller
         if pod.finished:
-            leaving.append(pod)
+            to_evict.append(pod)
             continue
         if owner is not None and owner.kind == "DaemonSet":
             daemons.append(f"{pod.namespace}/{pod.name}")
             continue
         if owner is None:
-            alone.append(f"{pod.namespace}/{pod.name}")
+            unmanaged.append(f"{pod.namespace}/{pod.name}")
         if any(volume.empty_dir is not None for volume in pod.spec.volumes):
-            local.append(f"{pod.namespace}/{pod.name}")
-        leaving.append(pod)
-    return leaving, daemons, alone, local
+            with_local_data.append(f"{pod.namespace}/{pod.name}")
+        to_evict.append(pod)
+    return to_evict, daemons, unmanaged, with_local_data
 
 
 async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:

@@ -28,7 +28,7 @@ from steersman_cli.framework.output import format_option, print_json, print_line
 from steersman_cli.framework.session import Session
 from steersman_common import snapshots
 
-STATUS_TIMEOUT_S = 3.0  # for one member's status: those that are lost do not answer at all
+STATUS_TIMEOUT_S = 3.0  # per member, because a lost member never answers
 
 
 @click.group()
@@ -210,8 +210,8 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
         raise click.ClickException("only the client is installed here: run this command on a surviving control host")
     if yes or click.get_current_context().get_parameter_source("timeout") is not click.core.ParameterSource.DEFAULT:
         raise click.UsageError("--yes and --timeout need --apply")
-    found = configuration.load(session.config, session.cluster)
-    answers = asyncio.run(_status_of_each_member(found))
+    cluster = configuration.load(session.config, session.cluster)
+    answers = asyncio.run(_status_of_each_member(cluster))
     if output == "json":
         print_json(_recovery_document(answers))
         return
@@ -223,36 +223,36 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
     ]
     rows += [["?", address, "-", "-", "-", a.message] for address, a in answers.items() if isinstance(a, ApiError)]
     print_rows(rows)
-    present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
+    statuses = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     click.echo("")
-    if len({a.cluster_id for a in present} - {""}) > 1:
-        newest = max(present, key=lambda a: a.revision)
-        outdated = ", ".join(a.answering_member for a in present if a.cluster_id != newest.cluster_id)
+    if len({a.cluster_id for a in statuses} - {""}) > 1:
+        newest = max(statuses, key=lambda a: a.revision)
+        outdated = ", ".join(a.answering_member for a in statuses if a.cluster_id != newest.cluster_id)
         raise click.ClickException(
             f"these members belong to different clusters. To continue with that of {newest.answering_member}, run `sudo "
             f"steer cluster recover --apply` on {outdated}"
         )
-    if leader := next((a.leader for a in present if a.leader), ""):
+    if leader := next((a.leader for a in statuses if a.leader), ""):
         click.echo(f"{leader} is the leader: no recovery is needed")
         return
-    if not present:
+    if not statuses:
         click.echo(
             "No member responds. If their disks are intact, start them. If a majority is permanently lost, "
             "follow these steps."
         )
         name, address = "NAME", "HOST:PORT"
     else:
-        best = most_recent(present)
+        best = most_recent(statuses)
         name = best.answering_member
         address = next((m.raft_address for m in best.members if m.name == name), "HOST:PORT")
         voters = [m for m in best.members if m.role != pb.Member.LEARNER]
         click.echo(
-            f"No leader: {len(present)} of {len(voters)} voters respond, and quorum is {len(voters) // 2 + 1}. "
+            f"No leader: {len(statuses)} of {len(voters)} voters respond, and quorum is {len(voters) // 2 + 1}. "
             "If you can, repair and start the other members: that loses no data. If they are permanently lost, "
             f"follow these steps. Of the members that respond, {name} appears to have the most recent log."
         )
     click.echo(
-        f"\nSwitch the lost members off. Then run this on {f'the host of {name}' if present else 'a surviving control host'}, "
+        f"\nSwitch the lost members off. Then run this on {f'the host of {name}' if statuses else 'a surviving control host'}, "
         "and afterwards on the other survivors:\n"
         "     sudo steer cluster recover --apply\n"
         "\nFor members that were started by hand:\n"
@@ -269,9 +269,9 @@ def recover(session: Session, apply: bool, yes: bool, timeout: float, output: st
 
 def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> dict[str, Any]:
     """The result for `-o json`. `mostAdvanced` is empty if there is a leader or no member responds."""
-    present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
-    leader = next((a.leader for a in present if a.leader), "")
-    best = most_recent(present) if present and not leader else None
+    statuses = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
+    leader = next((a.leader for a in statuses if a.leader), "")
+    best = most_recent(statuses) if statuses and not leader else None
     return {
         "leader": leader,
         "mostAdvanced": best.answering_member if best else "",
@@ -292,17 +292,17 @@ def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> di
     }
 
 
-async def _status_of_each_member(found: configuration.ClusterConfig) -> dict[str, pb.ClusterStatus | ApiError]:
-    trust = credentials(found.ca, found.certificate, found.key)
+async def _status_of_each_member(cluster: configuration.ClusterConfig) -> dict[str, pb.ClusterStatus | ApiError]:
+    tls = credentials(cluster.ca, cluster.certificate, cluster.key)
 
     async def ask(address: str) -> pb.ClusterStatus | ApiError:
-        async with AsyncClient(GrpcTransport([address], trust, login=found.login)) as client:
+        async with AsyncClient(GrpcTransport([address], tls, login=cluster.login)) as client:
             try:
                 return await client.cluster_status(timeout=STATUS_TIMEOUT_S)
             except ApiError as error:
                 return error
 
-    return dict(zip(found.members, await asyncio.gather(*map(ask, found.members)), strict=True))
+    return dict(zip(cluster.members, await asyncio.gather(*map(ask, cluster.members)), strict=True))
 
 
 def most_recent(answers: Sequence[pb.ClusterStatus]) -> pb.ClusterStatus:

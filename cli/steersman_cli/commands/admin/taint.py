@@ -12,10 +12,10 @@ EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
 def parse_taint(text: str) -> tuple[dict[str, str], bool]:
-    """`key[=value]:Effect` to add, `key[:Effect]-` to remove; return the taint and whether to remove it.
+    """Parse `key[=value]:Effect` (add) or `key[:Effect]-` (remove). Return the taint and whether to remove it.
 
     Raises:
-        click.UsageError: it is neither.
+        click.UsageError: the text has neither form.
     """
     removing = text.endswith("-")
     body, _, effect = text.removesuffix("-").partition(":")
@@ -51,34 +51,34 @@ def taint(session: Session, words: tuple[str, ...], overwrite: bool) -> None:
     if not names or not changes:
         raise click.ClickException("at least one taint update is required")
 
-    removed = all(removing for _, removing in changes)
+    only_removals = all(removing for _, removing in changes)
 
     async def work(client: AsyncClient) -> None:
         for name in names:
             document = await client.get("v1/Node", name, "")
             taints = list(document.get("spec", {}).get("taints") or [])
-            for wanted, removing in changes:
-                same = [
+            for requested, removing in changes:
+                matching = [
                     t
                     for t in taints
-                    if t["key"] == wanted["key"] and (not wanted["effect"] or t["effect"] == wanted["effect"])
+                    if t["key"] == requested["key"] and (not requested["effect"] or t["effect"] == requested["effect"])
                 ]
-                if removing and not same:
-                    effect = f":{wanted['effect']}" if wanted["effect"] else ""
-                    raise click.ClickException(f'taint "{wanted["key"]}{effect}" not found')
-                if not removing and same and not overwrite and same[0].get("value", "") != wanted["value"]:
+                if removing and not matching:
+                    effect = f":{requested['effect']}" if requested["effect"] else ""
+                    raise click.ClickException(f'taint "{requested["key"]}{effect}" not found')
+                if not removing and matching and not overwrite and matching[0].get("value", "") != requested["value"]:
                     raise click.ClickException(
-                        f"node {name} already has {wanted['key']} taint(s) with same effect(s) and --overwrite is false"
+                        f"node {name} already has {requested['key']} taint(s) with same effect(s) and --overwrite is false"
                     )
-                taints = [t for t in taints if t not in same]
+                taints = [t for t in taints if t not in matching]
                 if not removing:
-                    taints.append({key: value for key, value in wanted.items() if value})
+                    taints.append({key: value for key, value in requested.items() if value})
             patch = {
                 "metadata": {"resourceVersion": document["metadata"]["resourceVersion"]},
                 "spec": {"taints": taints or None},
             }
             await client.patch("v1/Node", name, patch, "")
             replaced = overwrite and len(taints) <= len(document.get("spec", {}).get("taints") or [])
-            print_line(f"node/{name} {'untainted' if removed else 'modified' if replaced else 'tainted'}")
+            print_line(f"node/{name} {'untainted' if only_removals else 'modified' if replaced else 'tainted'}")
 
     session.run(work)

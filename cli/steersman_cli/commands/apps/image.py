@@ -26,7 +26,7 @@ from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import ImageNameError, Reference, parse
 
 
-class _Name(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
+class _ImageName(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click
     name = "name"
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Reference:
@@ -38,7 +38,7 @@ class _Name(click.ParamType):  # type: ignore[type-arg]  # older releases of cli
             self.fail(str(error), param, ctx)
 
 
-NAME = _Name()
+NAME = _ImageName()
 
 
 def _print_progress(text: str) -> None:
@@ -62,12 +62,12 @@ def _parse_platforms(texts: Sequence[str]) -> list[Platform]:
         raise click.BadParameter(str(error), param_hint="--platform") from None
 
 
-def _print_result(names: Sequence[Reference], what: str, output: str) -> None:
+def _print_result(names: Sequence[Reference], verb: str, output: str) -> None:
     if output == "json":
         print_json({"images": [name.familiar for name in names]})
         return
     for name in names:
-        print_line(f"image/{name.familiar} {what}")
+        print_line(f"image/{name.familiar} {verb}")
 
 
 @click.group()
@@ -222,8 +222,8 @@ def load_images(session: Session, source: str, given: str | None, names: tuple[R
     except FileNotFoundError:
         raise click.ClickException(f"{source}: no such file") from None
     except ValueError as error:
-        what = "standard input" if source == "-" else source
-        raise click.ClickException(f"{what}: {error}") from None
+        source_name = "standard input" if source == "-" else source
+        raise click.ClickException(f"{source_name}: {error}") from None
     _print_result(loaded, "loaded", output)
 
 
@@ -245,23 +245,23 @@ def list_images(session: Session, output: str) -> None:
             "`steer backup restore --all`, load them again, or remove them with `steer image remove`"
         )
     if output == "json":
-        print_json({"images": [found._asdict() for found in images]})
+        print_json({"images": [stored._asdict() for stored in images]})
         return
     rows = [["NAME", "TAG", "DIGEST", "SIZE", "PUSHED", "BY", "NAMESPACE"]]
-    print_rows(rows + [_row(found) for found in images])
+    print_rows(rows + [_row(stored) for stored in images])
 
 
-def _row(found: StoredImage) -> list[str]:
-    name = namespaces.unqualified(parse(f"{found.name}:{found.tag}")).familiar.removesuffix(f":{found.tag}")
-    digest = found.digest.removeprefix("sha256:")[:12]
+def _row(stored: StoredImage) -> list[str]:
+    name = namespaces.unqualified(parse(f"{stored.name}:{stored.tag}")).familiar.removesuffix(f":{stored.tag}")
+    digest = stored.digest.removeprefix("sha256:")[:12]
     return [
         name,
-        found.tag,
+        stored.tag,
         digest,
-        "missing" if found.missing else f"{found.size / 1e6:.1f} MB",
-        found.pushed,
-        found.by,
-        found.namespace or "<all>",
+        "missing" if stored.missing else f"{stored.size / 1e6:.1f} MB",
+        stored.pushed,
+        stored.by,
+        stored.namespace or "<all>",
     ]
 
 
@@ -329,17 +329,17 @@ def pull_images(
     """
     if platforms and all_platforms:
         raise click.UsageError("--platform and --all-platforms cannot be used together")
-    wanted = _parse_platforms(platforms)
-    if not wanted and not all_platforms:
-        wanted = node_platforms(session)
+    targets = _parse_platforms(platforms)
+    if not targets and not all_platforms:
+        targets = node_platforms(session)
     with copy_errors(), _registry(session) as registry:
         for name in names:
-            copying.pull(name, registry, wanted, _print_progress)
+            copying.pull(name, registry, targets, _print_progress)
     _print_result(names, "pulled", output)
 
 
 def node_platforms(session: Session) -> list[Platform]:
-    """The platforms of the cluster's nodes; this machine's if there is no node or the user may not list them."""
+    """Return the nodes' platforms. Fall back to this machine's if there are no nodes or the user may not list them."""
     try:
         nodes = session.run(lambda client: client.list(Node))
     except ApiError as error:

@@ -43,16 +43,16 @@ def attach(
             raise click.ClickException(
                 f"cannot attach a container in a completed pod; current phase is {pod.status.phase}"
             )
-        chosen = container_of(pod, container)
-        await attach_to(client, pod, chosen, stdin=stdin or both, terminal=terminal or both, quiet=quiet)
+        container_name = container_of(pod, container)
+        await attach_to(client, pod, container_name, stdin=stdin or both, terminal=terminal or both, quiet=quiet)
 
     session.run(work)
 
 
 async def attach_to(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:
     """Relay the streams of a running container until its output ends."""
-    everything = (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
-    spec = next((one for one in everything if one.name == container), None)
+    containers = (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
+    spec = next((candidate for candidate in containers if candidate.name == container), None)
     if terminal and spec is not None and not spec.tty:
         terminal = False
         if not quiet:

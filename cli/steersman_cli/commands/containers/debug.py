@@ -20,8 +20,8 @@ from steersman_cli.commands.containers.podcontainers import pod_target, pods_of
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 
-START_TIMEOUT_S: Final = 60.0  # for the image and the start
-# What a container may do, by the name that `--profile` gives it; "legacy" leaves it as any other.
+START_TIMEOUT_S: Final = 60.0  # includes the image pull
+# The security context of each `--profile`.
 PROFILES: Final[Mapping[str, Document]] = {
     "legacy": {},
     "general": {"capabilities": {"add": ["SYS_PTRACE"]}},
@@ -35,11 +35,8 @@ PROFILES: Final[Mapping[str, Document]] = {
     "netadmin": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
     "sysadmin": {"privileged": True},
 }
-HOST_ACCESS_PROFILES: Final = (
-    "legacy",
-    "general",
-    "sysadmin",
-)  # profiles whose pods on a node have its root below /host
+# With these profiles, a node debugging pod mounts the node's root at /host.
+HOST_ACCESS_PROFILES: Final = ("legacy", "general", "sysadmin")
 PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
@@ -90,20 +87,20 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
     target, name = await pod_target(session, client, words[:1])
     container = container_of(list(words[1:]), options)
     if target.info.kind == "Node":
-        made = node_pod(name, f"node-debugger-{name}-{SystemEntropy().suffix()}", container, options["profile"])
+        manifest = node_pod(name, f"node-debugger-{name}-{SystemEntropy().suffix()}", container, options["profile"])
         _inform(
             options,
-            f"Creating debugging pod {made['metadata']['name']} with container {container['name']} on node {name}.",
+            f"Creating debugging pod {manifest['metadata']['name']} with container {container['name']} on node {name}.",
         )
-        pod = Pod.from_dict(await client.create(made, timeout=session.timeout))
+        pod = Pod.from_dict(await client.create(manifest, timeout=session.timeout))
     else:
         pod = (await pods_of(session, client, target, name))[0]
         if not options["container"]:
             _inform(options, f"Defaulting debug container name to {container['name']}.")
         if options["copy_to"]:
             document = await client.get("pods", pod.name, pod.namespace, timeout=session.timeout)
-            made = copy_of(document, options["copy_to"], container, same_node=options["same_node"])
-            pod = Pod.from_dict(await client.create(made, timeout=session.timeout))
+            manifest = copy_of(document, options["copy_to"], container, same_node=options["same_node"])
+            pod = Pod.from_dict(await client.create(manifest, timeout=session.timeout))
         else:
             await _add_ephemeral_container(client, pod, container, options)
     if not (options["attach"] if options["attach"] is not None else options["stdin"]):
@@ -125,7 +122,7 @@ def _inform(options: dict[str, Any], text: str) -> None:
 
 
 def container_of(command: list[str], options: dict[str, Any]) -> Document:
-    """The container that the options describe."""
+    """Build the debug container from the command's options."""
     container: Document = {
         "name": options["container"] or f"debugger-{SystemEntropy().suffix()}",
         "terminationMessagePolicy": "File",
@@ -140,13 +137,12 @@ def container_of(command: list[str], options: dict[str, Any]) -> Document:
         container["imagePullPolicy"] = options["image_pull_policy"]
     if options["env"]:
         container["env"] = [dict(zip(("name", "value"), pair.split("=", 1), strict=False)) for pair in options["env"]]
-    if rights := PROFILES[options["profile"]]:
-        container["securityContext"] = rights
+    if security_context := PROFILES[options["profile"]]:
+        container["securityContext"] = security_context
     return container
 
 
 async def _add_ephemeral_container(client: AsyncClient, pod: Pod, container: Document, options: dict[str, Any]) -> None:
-    """Put an ephemeral container into a running pod."""
     if options["target"]:
         container = {**container, "targetContainerName": options["target"]}
         _inform(options, f'Targeting container "{options["target"]}".')
@@ -161,22 +157,22 @@ async def _add_ephemeral_container(client: AsyncClient, pod: Pod, container: Doc
 
 
 def copy_of(pod: Document, name: str, container: Document, *, same_node: bool) -> Document:
-    """A copy of a pod with one container added, or changed if the name exists; it has no labels, owners or probes."""
+    """Copy a pod without its labels, owners and probes. Add `container`, or update the container of that name."""
     spec = copy.deepcopy(pod["spec"])
     spec.pop("ephemeralContainers", None)
     if not same_node:
         spec.pop("nodeName", None)
-    for one in spec["containers"]:
+    for original in spec["containers"]:
         for probe in PROBES:
-            one.pop(probe, None)
-    present = next((one for one in spec["containers"] if one["name"] == container["name"]), None)
-    if present is None:
+            original.pop(probe, None)
+    existing = next((original for original in spec["containers"] if original["name"] == container["name"]), None)
+    if existing is None:
         spec["containers"].append(container)
         spec.setdefault("shareProcessNamespace", True)
     else:
-        present.update(container)
+        existing.update(container)
         if "command" in container:
-            present.pop("args", None)
+            existing.pop("args", None)
     metadata = {"name": name, "namespace": pod["metadata"]["namespace"]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
@@ -203,12 +199,12 @@ def node_pod(node: str, name: str, container: Document, profile: str) -> Documen
 
 
 async def _wait_until_started(client: AsyncClient, pod: Pod, container: str) -> ContainerStatus:
-    """The container's status once it runs or has run. TimeoutError when that takes too long."""
+    """Return the container's status once it is running or has terminated. Raises TimeoutError."""
     async with asyncio.timeout(START_TIMEOUT_S):
         async for event in client.watch(Pod, pod.namespace, fields=f"metadata.name={pod.name}"):
-            found = event.object.status
-            for status in (*found.ephemeral_container_statuses, *found.container_statuses):
+            pod_status = event.object.status
+            for status in (*pod_status.ephemeral_container_statuses, *pod_status.container_statuses):
                 if status.name == container and (status.state.running or status.state.terminated):
-                    begun: ContainerStatus = status
-                    return begun
+                    started: ContainerStatus = status
+                    return started
     raise click.ClickException(f"pod {pod.name} was deleted")

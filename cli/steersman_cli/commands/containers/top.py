@@ -34,10 +34,10 @@ class Usage:
 
     @classmethod
     def of(cls, parts: Iterable[dict[str, Any]]) -> Usage:
-        """The sum of several `usage`s; CPU rounded up once, as kubectl does."""
+        """Add up the `usage` fields of metrics. As in kubectl, CPU is rounded up only after adding."""
         usages = list(parts)
-        nano = sum(quantity.parse(usage["cpu"]) for usage in usages)
-        return cls(-(-int(nano * 10**9) // 10**6), sum(quantity.units(usage["memory"]) for usage in usages))
+        cores = sum(quantity.parse(usage["cpu"]) for usage in usages)
+        return cls(-(-int(cores * 10**9) // 10**6), sum(quantity.units(usage["memory"]) for usage in usages))
 
     def cells(self) -> list[str]:
         return [f"{self.cpu}m", f"{self.memory // MEBIBYTE}Mi"]
@@ -73,19 +73,19 @@ def nodes(session: Session, /, name: str, **options: Any) -> None:
 
 
 async def _nodes(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> None:
-    found = await _documents(session, client, "NodeMetrics", "", name, options["selector"])
-    held = await client.list(Node, labels=options["selector"], timeout=session.timeout)
-    allocatable = {node.name: node.status.allocatable for node in held.items}
+    metrics = await _documents(session, client, "NodeMetrics", "", name, options["selector"])
+    node_list = await client.list(Node, labels=options["selector"], timeout=session.timeout)
+    allocatable = {node.name: node.status.allocatable for node in node_list.items}
     rows = []
-    for document in _sorted(found, options["sort_by"]):
-        use = _usage_of(document)
-        has = allocatable.get(document["metadata"]["name"], {})
-        cpu, memory = use.cells()
-        shares = [
-            _percentage(used, quantity.amount(resource, has.get(resource, "0")))
-            for resource, used in (("cpu", use.cpu), ("memory", use.memory))
+    for document in _sorted(metrics, options["sort_by"]):
+        usage = _usage_of(document)
+        capacity = allocatable.get(document["metadata"]["name"], {})
+        cpu, memory = usage.cells()
+        percentages = [
+            _percentage(used, quantity.amount(resource, capacity.get(resource, "0")))
+            for resource, used in (("cpu", usage.cpu), ("memory", usage.memory))
         ]
-        rows.append([document["metadata"]["name"], cpu, shares[0], memory, shares[1]])
+        rows.append([document["metadata"]["name"], cpu, percentages[0], memory, percentages[1]])
     if not rows:
         raise click.ClickException(NO_METRICS_YET)
     _print(rows, ["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)"], options)
@@ -116,25 +116,28 @@ async def _pods(session: Session, client: AsyncClient, name: str, options: dict[
     if everywhere and name:
         raise click.UsageError("a resource cannot be retrieved by name across all namespaces")
     namespace = "" if everywhere else session.namespace
-    found = await _documents(session, client, "PodMetrics", namespace, name, options["selector"])
-    if not found:
-        there = await client.list("v1/Pod", namespace, labels=options["selector"], timeout=session.timeout)
-        if len(there):
+    metrics = await _documents(session, client, "PodMetrics", namespace, name, options["selector"])
+    if not metrics:
+        pod_list = await client.list("v1/Pod", namespace, labels=options["selector"], timeout=session.timeout)
+        if len(pod_list):
             raise click.ClickException(NO_METRICS_YET)
         click.echo("No resources found" + (f" in {namespace} namespace." if namespace else ""), err=True)
         return
     rows = []
-    for document in _sorted(found, options["sort_by"]):
+    for document in _sorted(metrics, options["sort_by"]):
         head = [document["metadata"]["namespace"]] if everywhere else []
         head.append(document["metadata"]["name"])
         if options["containers"]:
-            rows += [[*head, part["name"], *Usage.of([part["usage"]]).cells()] for part in document["containers"]]
+            rows += [
+                [*head, container["name"], *Usage.of([container["usage"]]).cells()]
+                for container in document["containers"]
+            ]
         else:
             rows.append([*head, *_usage_of(document).cells()])
     if options["total"]:
-        whole = Usage.of(part["usage"] for document in found for part in document["containers"])
+        total = Usage.of(container["usage"] for document in metrics for container in document["containers"])
         blank = [""] * (len(rows[0]) - 3)
-        rows.append([*blank, "", *whole.cells()])
+        rows.append([*blank, "", *total.cells()])
     names = ["POD", "NAME"] if options["containers"] else ["NAME"]
     _print(rows, [*(["NAMESPACE"] if everywhere else []), *names, "CPU(cores)", "MEMORY(bytes)"], options)
 
@@ -144,8 +147,8 @@ async def _documents(
 ) -> list[dict[str, Any]]:
     if name:
         return [await client.get(f"{METRICS}/{kind}", name, namespace, timeout=session.timeout)]
-    found = await client.list(f"{METRICS}/{kind}", namespace, labels=selector, timeout=session.timeout)
-    return list(found.items)
+    listing = await client.list(f"{METRICS}/{kind}", namespace, labels=selector, timeout=session.timeout)
+    return list(listing.items)
 
 
 def _usage_of(document: dict[str, Any]) -> Usage:
@@ -153,18 +156,18 @@ def _usage_of(document: dict[str, Any]) -> Usage:
     return Usage.of(part["usage"] for part in parts)
 
 
-def _sorted(found: list[dict[str, Any]], by: str | None) -> list[dict[str, Any]]:
+def _sorted(metrics: list[dict[str, Any]], by: str | None) -> list[dict[str, Any]]:
     if not by:
-        return found
-    return sorted(found, key=lambda document: getattr(_usage_of(document), by), reverse=True)
+        return metrics
+    return sorted(metrics, key=lambda document: getattr(_usage_of(document), by), reverse=True)
 
 
-def _percentage(used: int, has: int) -> str:
-    return f"{used * 100 // has}%" if has else "<unknown>"
+def _percentage(used: int, capacity: int) -> str:
+    return f"{used * 100 // capacity}%" if capacity else "<unknown>"
 
 
-def _print(rows: list[list[str]], head: list[str], options: dict[str, Any]) -> None:
-    print_rows(rows if options["no_headers"] else [head, *rows])
+def _print(rows: list[list[str]], headers: list[str], options: dict[str, Any]) -> None:
+    print_rows(rows if options["no_headers"] else [headers, *rows])
 
 
 top.add_command(nodes, "node")

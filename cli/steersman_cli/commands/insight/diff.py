@@ -28,9 +28,9 @@ from steersman_common.terminal import printable
 
 Document = dict[str, Any]
 Identity = tuple[str, str, str, str]  # api version, kind, namespace, name
-PATHS_SHOWN = 3  # changed fields in a row of `history`; -o wide has all
-LINKS_SHOWN = 3  # of the chain of causes there; -o wide has all
-VALUE_SHOWN = 32  # characters of a value there
+PATHS_SHOWN = 3  # changed fields in a row of `history`, without -o wide
+LINKS_SHOWN = 3  # links of the chain of causes in a row, without -o wide
+MAX_VALUE_LENGTH = 32  # a row omits longer values
 NOISY_KINDS = ("events", "leases")  # kinds that `diff` leaves out unless they are named: they change all the time
 
 
@@ -90,25 +90,25 @@ def diff(
     try:
         if bool(files) == bool(start):
             raise click.UsageError("specify either manifests with -f, or a point in time with --from")
-        found = [pair for pair in session.run(work) if differ(*pair)]
+        differences = [pair for pair in session.run(work) if differ(*pair)]
     except (ApiError, click.ClickException) as error:
         print_errors(error)
         return 2
     if output == "json":
-        click.echo(json.dumps([change_document(*pair) for pair in found], indent=2))
+        click.echo(json.dumps([change_document(*pair) for pair in differences], indent=2))
     else:
-        for pair in found:
+        for pair in differences:
             for line in map(printable, unified(*pair)):
                 click.echo(coloured(line) if color != "never" else line, color=True if color == "always" else None)
-    return 1 if found else 0
+    return 1 if differences else 0
 
 
 async def _pairs_for_manifests(
-    session: Session, client: AsyncClient, found: list[Manifest], options: dict[str, Any]
+    session: Session, client: AsyncClient, manifests: list[Manifest], options: dict[str, Any]
 ) -> list[Pair]:
-    """What is there now, and what would be there if the manifests were applied."""
+    """Pair each live object with the result of applying its manifest in a dry run."""
     pairs: list[Pair] = []
-    for manifest, (target, namespace) in zip(found, await targets_of(session, client, found), strict=True):
+    for manifest, (target, namespace) in zip(manifests, await targets_of(session, client, manifests), strict=True):
         (planned,) = await client.apply(
             [manifest.document],
             namespace=session.namespace,
@@ -117,10 +117,10 @@ async def _pairs_for_manifests(
             force=options["force_conflicts"],
             timeout=session.timeout,
         )
-        now = None
+        live = None
         if planned.outcome != "CREATED":
-            now = await client.get(target.key, manifest.name, namespace, timeout=session.timeout)
-        pairs.append((now, planned.document))
+            live = await client.get(target.key, manifest.name, namespace, timeout=session.timeout)
+        pairs.append((live, planned.document))
     return pairs
 
 
@@ -129,34 +129,38 @@ async def _pairs_over_time(
 ) -> list[Pair]:
     """The selected objects as they were at two points in time."""
     everywhere = options["all_namespaces"]
-    found = await targets(session, client, what) if what else await _everything(session, client)
-    if everywhere and any(target.names for target in found):
+    selected = await targets(session, client, what) if what else await _everything(session, client)
+    if everywhere and any(target.names for target in selected):
         raise click.UsageError("a resource cannot be retrieved by name across all namespaces")
     first, last = [await client.moment(at, timeout=session.timeout) for at in times]
     if first.revision > last.revision:
         raise click.UsageError(f"--from (revision {first.revision}) comes after --to (revision {last.revision})")
     pairs: list[Pair] = []
     refusals: list[ApiError] = []
-    for target in found:
+    for target in selected:
         try:
-            old = await _state(session, client, target, first.revision, options["selector"], everywhere=everywhere)
-            new = await _state(session, client, target, last.revision, options["selector"], everywhere=everywhere)
+            old = await _objects_at_revision(
+                session, client, target, first.revision, options["selector"], everywhere=everywhere
+            )
+            new = await _objects_at_revision(
+                session, client, target, last.revision, options["selector"], everywhere=everywhere
+            )
         except ApiError as error:
             if what or error.reason != "Forbidden":
                 raise
             refusals.append(error)
             continue
-        present = sorted(old.keys() | new.keys())
-        missing = set(target.names) - {name for *_, name in present}
+        identities = sorted(old.keys() | new.keys())
+        missing = set(target.names) - {name for *_, name in identities}
         if missing:
             raise click.ClickException(
                 f"{target.resource} {', '.join(sorted(missing))}: not found at either point in time"
             )
-        pairs += [(old.get(key), new.get(key)) for key in present]
-    if len(refusals) == len(found) > 0:
+        pairs += [(old.get(key), new.get(key)) for key in identities]
+    if len(refusals) == len(selected) > 0:
         raise refusals[0]
     if refusals:
-        click.echo(f"{len(refusals)} of {len(found)} kinds were not compared: you may not list them", err=True)
+        click.echo(f"{len(refusals)} of {len(selected)} kinds were not compared: you may not list them", err=True)
     return pairs
 
 
@@ -165,22 +169,22 @@ async def _everything(session: Session, client: AsyncClient) -> list[Target]:
     return [Target(info) for info in kinds if "list" in info.verbs and info.plural not in NOISY_KINDS]
 
 
-async def _state(
+async def _objects_at_revision(
     session: Session, client: AsyncClient, target: Target, revision: int, selector: str, *, everywhere: bool
 ) -> dict[Identity, Document]:
     """The selected objects, as they were at a revision."""
     namespace = namespace_for(target.info, session, everywhere=everywhere)
-    found: list[Document] = []
+    documents: list[Document] = []
     for name in target.names:
         try:
-            found.append(await client.get(target.key, name, namespace, revision=revision, timeout=session.timeout))
+            documents.append(await client.get(target.key, name, namespace, revision=revision, timeout=session.timeout))
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
     if not target.names:
         listed = await client.list(target.key, namespace, labels=selector, revision=revision, timeout=session.timeout)
-        found += listed.items
-    return {identity(document): document for document in found}
+        documents += listed.items
+    return {identity(document): document for document in documents}
 
 
 def identity(document: Document) -> Identity:
@@ -189,21 +193,21 @@ def identity(document: Document) -> Identity:
 
 
 def differ(old: Document | None, new: Document | None) -> bool:
-    """Whether two states of an object differ in more than what every write changes."""
+    """Whether two versions of an object differ, apart from the metadata that every write changes."""
     return old is None or new is None or bool(changes(old, new))
 
 
 def change_document(old: Document | None, new: Document | None) -> Document:
     """A difference for `-o json`: the object, the type of change and the fields."""
-    present = new or old
-    assert present is not None
-    api_version, kind, namespace, name = identity(present)
-    found: Document = {"apiVersion": api_version, "kind": kind, "namespace": namespace, "name": name}
-    found["change"] = "created" if old is None else "deleted" if new is None else "changed"
+    document = new or old
+    assert document is not None
+    api_version, kind, namespace, name = identity(document)
+    result: Document = {"apiVersion": api_version, "kind": kind, "namespace": namespace, "name": name}
+    result["change"] = "created" if old is None else "deleted" if new is None else "changed"
     if old is not None and new is not None:
         differences = changes(masked(old, new), masked(new, old, "after"))
-        found["fields"] = [_field(change.path, change.before, change.after) for change in differences]
-    return found
+        result["fields"] = [_field(change.path, change.before, change.after) for change in differences]
+    return result
 
 
 def _field(path: str, before: Any, after: Any) -> Document:
@@ -216,18 +220,18 @@ def _field(path: str, before: Any, after: Any) -> Document:
 
 def unified(old: Document | None, new: Document | None) -> Iterator[str]:
     """The difference as lines of a unified diff of YAML."""
-    present = new or old
-    assert present is not None
-    api_version, kind, namespace, name = identity(present)
+    document = new or old
+    assert document is not None
+    api_version, kind, namespace, name = identity(document)
     label = label_of(api_version, kind, name) + (f" (namespace {namespace})" if namespace else "")
-    shown = (masked(old, new) if old else None, masked(new, old, "after") if new else None)
-    sides = [yaml_text(_without_volatile_metadata(side)).splitlines() if side is not None else [] for side in shown]
+    versions = (masked(old, new) if old else None, masked(new, old, "after") if new else None)
+    sides = [yaml_text(_without_volatile_metadata(side)).splitlines() if side is not None else [] for side in versions]
     names = [label if side is not None else "/dev/null" for side in (old, new)]
     return difflib.unified_diff(sides[0], sides[1], names[0], names[1], lineterm="")
 
 
 def _without_volatile_metadata(document: Document) -> Document:
-    """Without the metadata that every write changes."""
+    """Drop the metadata that every write changes, and the last-applied annotation."""
     metadata = {key: value for key, value in document["metadata"].items() if f"metadata.{key}" not in IGNORED}
     annotations = {
         key: value for key, value in (metadata.pop("annotations", None) or {}).items() if key != LAST_APPLIED
@@ -238,19 +242,19 @@ def _without_volatile_metadata(document: Document) -> Document:
 
 
 def masked(document: Document, other: Document | None, mark: str = "before") -> Document:
-    """A Secret with its values hidden, but so that one still sees which differ from the other side's."""
+    """Hide a Secret's values, and mark the values that differ from `other`. Other kinds are returned unchanged."""
     if document["kind"] != "Secret":
         return document
-    theirs = (other or {}).get("data") or {}
+    other_data = (other or {}).get("data") or {}
     data = {
-        key: "***" if other is None or theirs.get(key, value) == value else f"*** ({mark})"
+        key: "***" if other is None or other_data.get(key, value) == value else f"*** ({mark})"
         for key, value in (document.get("data") or {}).items()
     }
     return {**document, "data": data}
 
 
 def coloured(line: str) -> str:
-    """A diff's line as terminals show it."""
+    """Colour a line of a unified diff for the terminal."""
     if line.startswith(("---", "+++")):
         return click.style(line, bold=True)
     colours = {"+": "green", "-": "red", "@": "cyan"}
@@ -278,7 +282,7 @@ def history(
       steer history deploy/web --show 812
     """
     if not what:
-        return _changes(session, limit, output, headers=not no_headers)
+        return _print_recent_changes(session, limit, output, headers=not no_headers)
 
     async def work(client: AsyncClient) -> tuple[Target, pb.HistoryResponse]:
         target, name = await single_target(session, client, what)
@@ -300,23 +304,23 @@ def history(
     return 0
 
 
-def _changes(session: Session, limit: int, output: str | None, *, headers: bool) -> int:
-    """The newest changes, in the namespace if one was named."""
+def _print_recent_changes(session: Session, limit: int, output: str | None, *, headers: bool) -> int:
+    """Print the newest changes, limited to a namespace if --namespace was passed."""
 
     async def work(client: AsyncClient) -> list[Finding]:
-        place = session.namespace if session.explicit_namespace else ""
-        return await client.changes(place, limit=limit, timeout=session.timeout)
+        namespace = session.namespace if session.explicit_namespace else ""
+        return await client.changes(namespace, limit=limit, timeout=session.timeout)
 
-    found = session.run(work)
+    recent = session.run(work)
     if output == "json":
-        click.echo(json.dumps([change.to_dict() for change in found], indent=2))
+        click.echo(json.dumps([change.to_dict() for change in recent], indent=2))
         return 0
     rows = [["REVISION", "AGE", "CHANGE"]] if headers else []
     now = SystemClock().now()
-    for change in found:
+    for change in recent:
         others = change.findings if output == "wide" else change.findings[:2]
-        left = len(change.findings) - len(others)
-        text = "; ".join((change.text, *(other.text for other in others), *([f"{left} more"] if left else [])))
+        omitted = len(change.findings) - len(others)
+        text = "; ".join((change.text, *(other.text for other in others), *([f"{omitted} more"] if omitted else [])))
         rows.append([str(change.revision), human_duration((now - parse_time(change.time)).total_seconds()), text])
     print_rows(rows)
     return 0
@@ -348,11 +352,11 @@ def history_rows(answer: pb.HistoryResponse, now: dt.datetime, *, headers: bool,
     return rows
 
 
-def chain_text(entry: pb.HistoryEntry, most: int | None) -> str:
-    """What led to a write, nearest first; of a long chain the nearest and the first of all."""
+def chain_text(entry: pb.HistoryEntry, limit: int | None) -> str:
+    """Format the causes of a write, nearest first. Beyond `limit`, keep only the nearest causes and the root cause."""
     links = [f"{link.revision} {link.actor}" for link in entry.chain]
-    if most is not None and len(links) > most:
-        links = [*links[: most - 1], "…", links[-1]]
+    if limit is not None and len(links) > limit:
+        links = [*links[: limit - 1], "…", links[-1]]
     return " < ".join(links)
 
 
@@ -361,8 +365,8 @@ def _compacted_cause(cause: pb.Cause) -> str:
     return f"{cause.revision} <compacted>" if cause.revision else "-"
 
 
-def changed_text(entry: pb.HistoryEntry, most: int | None) -> str:
-    """What a write did, in a line; at most so many fields."""
+def changed_text(entry: pb.HistoryEntry, limit: int | None) -> str:
+    """Summarize a write in one line, with at most `limit` fields."""
     if entry.kind == pb.WatchEvent.ADDED:
         return "created"
     if entry.kind == pb.WatchEvent.DELETED:
@@ -378,12 +382,12 @@ def changed_text(entry: pb.HistoryEntry, most: int | None) -> str:
     ]
     if not texts:
         return "nothing"
-    left = len(texts) - most if most is not None else 0
-    return ", ".join(texts[:most]) + (f", … {left} more" if left > 0 else "")
+    omitted = len(texts) - limit if limit is not None else 0
+    return ", ".join(texts[:limit]) + (f", … {omitted} more" if omitted > 0 else "")
 
 
 def _is_long(change: pb.FieldChange) -> bool:
-    return any(len(value) > VALUE_SHOWN or value[:1] in ("{", "[") for value in (change.before, change.after))
+    return any(len(value) > MAX_VALUE_LENGTH or value[:1] in ("{", "[") for value in (change.before, change.after))
 
 
 def _short(value: str) -> str:

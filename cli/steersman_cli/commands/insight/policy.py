@@ -22,7 +22,7 @@ from steersman_cli.framework.output import format_option, print_json, print_line
 from steersman_cli.framework.session import Session
 
 KIND: Final = "steersman.io/v1/PythonPolicy"
-MAX_OBJECTS_TESTED: Final = 500  # objects of a kind that a policy is tried on
+MAX_OBJECTS_TESTED: Final = 500  # per kind
 SERVER_METADATA: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 
 
@@ -92,11 +92,11 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
     print_line(f"pythonpolicy.steersman.io/{name} applied{' (dry run)' if dry_run else ''}")
     for reason, count in refused.most_common():
         print_line(f"{count} existing objects would be rejected if they were created now: {reason}")
-    mine = [one for one in forecast.made if one.kind != "PythonPolicy"]
-    if mine:
+    created = [item for item in forecast.made if item.kind != "PythonPolicy"]
+    if created:
         print_line("The policy creates:")
-        own = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=mine)
-        for line in list(lines_of(own, session.namespace))[:-1]:
+        policy_forecast = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=created)
+        for line in list(lines_of(policy_forecast, session.namespace))[:-1]:
             print_line(f"  {line}")
 
 
@@ -104,9 +104,9 @@ async def count_rejections(copy: Simulation, document: Document) -> Counter[str]
     """Count the existing objects that the policy would reject, by reason. Raises click.ClickException if the policy
     fails.
     """
-    functions = [one for one in document["spec"]["functions"] if one["role"] in ("validate", "mutate")]
+    functions = [function for function in document["spec"]["functions"] if function["role"] in ("validate", "mutate")]
     refused: Counter[str] = Counter()
-    for resource in sorted({resource for one in functions for resource in one.get("resources", ())}):
+    for resource in sorted({resource for function in functions for resource in function.get("resources", ())}):
         for item in (await copy.client.list(resource, limit=MAX_OBJECTS_TESTED)).items:
             try:
                 warnings = await _dry_run_create(copy.client, item)
@@ -121,7 +121,7 @@ async def count_rejections(copy: Simulation, document: Document) -> Counter[str]
 
 
 async def _dry_run_create(client: AsyncClient, item: dict[str, Any]) -> list[str]:
-    """Ask whether an object like this one could be made; return the warnings. Raises ApiError."""
+    """Create a copy of an object in a dry run, and return the warnings. Raises ApiError."""
     metadata = {key: value for key, value in item["metadata"].items() if key not in (*SERVER_METADATA, "name")}
     metadata["generateName"] = f"{item['metadata']['name'][:50]}-"
     document = {**item, "metadata": metadata}

@@ -36,8 +36,8 @@ def report(session: Session, file: Path, since: str, output: str) -> None:
 
     async def work(client: AsyncClient) -> None:
         with open_atomically(file, 0o600) as raw, gzip.GzipFile("", "wb", 6, raw) as stream:
-            async for one in client.transport.stream("Simulation", "Report", pb.ReportRequest(since=since)):
-                stream.write(one.data)
+            async for chunk in client.transport.stream("Simulation", "Report", pb.ReportRequest(since=since)):
+                stream.write(chunk.data)
 
     session.run(work)
     size = file.stat().st_size

@@ -20,8 +20,8 @@ from steersman_cli.framework.session import Session
 from steersman_common.terminal import printable
 
 ENDPOINTS: Final = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT")
-WIDTH: Final = 100
-BAR: Final = 30  # the least width of the bars
+DEFAULT_WIDTH: Final = 100
+MIN_BAR_WIDTH: Final = 30
 COLOURS: Final = {"schedule": "cyan", "setup": "blue", "pull": "magenta", "start": "yellow", "probe": "green"}
 
 
@@ -43,47 +43,49 @@ def trace(session: Session, what: tuple[str, ...], output: str) -> int:
     async def work(client: AsyncClient) -> Trace:
         return await client.trace(await change_named(session, client, what), timeout=session.timeout)
 
-    found = session.run(work)
+    timeline = session.run(work)
     if output == "json":
-        click.echo(json.dumps(found.to_dict(), indent=2))
+        click.echo(json.dumps(timeline.to_dict(), indent=2))
     else:
-        for line in waterfall(found, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
+        for line in waterfall(timeline, SystemClock().now(), shutil.get_terminal_size((DEFAULT_WIDTH, 0)).columns):
             click.echo(line)
     endpoint = next((os.environ[name] for name in ENDPOINTS if os.environ.get(name)), "")
     if endpoint:
         from steersman_cli.otlp import export  # noqa: PLC0415 - an optional extra, and slow to import
 
-        click.echo(f"sent {export(found, SystemClock().now())} spans to {endpoint}", err=True)
+        click.echo(f"sent {export(timeline, SystemClock().now())} spans to {endpoint}", err=True)
     return 0
 
 
-def waterfall(found: Trace, now: dt.datetime, width: int = WIDTH) -> Iterator[str]:
-    """The lines of a trace."""
-    begun, whole = _time(found.span.start), max(found.seconds, 0.001)
-    state = "until everything was ready" if found.done else "so far, not yet ready"
-    if not found.span.spans:
-        yield f"{printable(found.span.name)} (revision {found.revision}): no containers had to be started"
+def waterfall(timeline: Trace, now: dt.datetime, width: int = DEFAULT_WIDTH) -> Iterator[str]:
+    """Render a trace as a waterfall chart, with one line for each span."""
+    started_at, total_s = _time(timeline.span.start), max(timeline.seconds, 0.001)
+    state = "until everything was ready" if timeline.done else "so far, not yet ready"
+    if not timeline.span.spans:
+        yield f"{printable(timeline.span.name)} (revision {timeline.revision}): no containers had to be started"
         return
-    if found.summary:  # servers of version 0.2.0 send none
-        yield printable(found.summary)
-    yield f"{printable(found.span.name)} (revision {found.revision}): {seconds(found.seconds)} {state}"
-    rows = list(_rows(found.span.spans, 0))
+    if timeline.summary:  # servers of version 0.2.0 send none
+        yield printable(timeline.summary)
+    yield f"{printable(timeline.span.name)} (revision {timeline.revision}): {seconds(timeline.seconds)} {state}"
+    rows = list(_rows(timeline.span.spans, 0))
     names = [f"{'  ' * depth}{printable(span.name)}" for depth, span in rows]
-    most = max(width - BAR - 12, 20)
-    column = min(max(map(len, names), default=0), most)
-    bar = max(width - column - 12, BAR)
+    max_name_width = max(width - MIN_BAR_WIDTH - 12, 20)
+    name_width = min(max(map(len, names), default=0), max_name_width)
+    bar_width = max(width - name_width - 12, MIN_BAR_WIDTH)
     for name, (_, span) in zip(names, rows, strict=True):
         ended = _time(span.end) if span.end else now
-        start = min(max((_time(span.start) - begun).total_seconds() / whole, 0.0), 1.0)
-        part = min(max((ended - _time(span.start)).total_seconds() / whole, 0.0), 1.0 - start)
-        left = min(int(start * bar), bar - 1)
-        length = min(max(round(part * bar), 1), bar - left)
-        drawn = click.style("█" * length, fg=COLOURS.get(span.kind))
-        took = seconds((ended - _time(span.start)).total_seconds()) + ("" if span.end else " …")
-        shown = name if len(name) <= column else f"{name[: column - 1]}…"
-        yield f"{shown.ljust(column)}  {' ' * left}{drawn}{' ' * (bar - left - length)} {took}"
-    if found.shares and found.done:  # they leave out the steps that have not ended
-        yield "share of pod startup time: " + ", ".join(f"{kind} {share:.0%}" for kind, share in found.shares.items())
+        start = min(max((_time(span.start) - started_at).total_seconds() / total_s, 0.0), 1.0)
+        fraction = min(max((ended - _time(span.start)).total_seconds() / total_s, 0.0), 1.0 - start)
+        left = min(int(start * bar_width), bar_width - 1)
+        length = min(max(round(fraction * bar_width), 1), bar_width - left)
+        bar = click.style("█" * length, fg=COLOURS.get(span.kind))
+        duration = seconds((ended - _time(span.start)).total_seconds()) + ("" if span.end else " …")
+        label = name if len(name) <= name_width else f"{name[: name_width - 1]}…"
+        yield f"{label.ljust(name_width)}  {' ' * left}{bar}{' ' * (bar_width - left - length)} {duration}"
+    if timeline.shares and timeline.done:  # the shares omit unfinished steps
+        yield "share of pod startup time: " + ", ".join(
+            f"{kind} {share:.0%}" for kind, share in timeline.shares.items()
+        )
 
 
 def _rows(spans: tuple[Span, ...], depth: int) -> Iterator[tuple[int, Span]]:

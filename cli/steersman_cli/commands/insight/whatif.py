@@ -54,34 +54,34 @@ class SimulatedSession(Session):
     copy: Simulation
 
     def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
-        async def tried(client: AsyncClient) -> R:
+        async def run_on_copy(client: AsyncClient) -> R:
             async with simulate(client) as self.copy:
                 try:
                     return await work(self.copy.client)
                 finally:
                     self.forecast = await self.copy.foretell()
 
-        return super().run(tried)
+        return super().run(run_on_copy)
 
 
 class _Whatif(LazyGroup):
     """Runs a command, then prints the forecast."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """`-o` may come after the command, too: what the command itself would print is withheld."""
-        first: list[str] = []
+        """Treat `-o` after the subcommand as whatif's option, because the subcommand's own output is suppressed."""
+        output_args: list[str] = []
         rest: list[str] = []
         words = iter(args)
         for word in words:
             if word in ("-o", "--output"):
-                first += [word, next(words, "")]
+                output_args += [word, next(words, "")]
             elif word.startswith("--output="):
-                first.append(word)
+                output_args.append(word)
             elif word == "--":
                 rest += [word, *words]
             else:
                 rest.append(word)
-        return super().parse_args(ctx, first + rest)
+        return super().parse_args(ctx, output_args + rest)
 
     def invoke(self, ctx: click.Context) -> int:
         output, problems = io.StringIO(), io.StringIO()
@@ -94,8 +94,8 @@ class _Whatif(LazyGroup):
                 failure = error
             except click.exceptions.Exit as finished:  # --help
                 code = finished.exit_code
-        trial: SimulatedSession = ctx.obj
-        forecast = trial.forecast
+        session: SimulatedSession = ctx.obj
+        forecast = session.forecast
         refused = forecast is not None and bool(forecast.refused)
         for line in problems.getvalue().splitlines():
             if not refused or line.startswith("Warning"):
@@ -103,12 +103,12 @@ class _Whatif(LazyGroup):
         if forecast is None or (failure is not None and not refused):
             if failure is not None:
                 raise failure
-            click.echo(output.getvalue().rstrip())  # it asked nothing of the cluster
+            click.echo(output.getvalue().rstrip())  # the command did not contact the cluster
             return int(code or 0)
         if ctx.params["output"] == "json":
             print_json(MessageToDict(forecast, always_print_fields_with_no_presence=True))
         else:
-            for line in lines_of(forecast, trial.namespace):
+            for line in lines_of(forecast, session.namespace):
                 print_line(line)
         return 1 if failure is not None else int(code or 0)
 
@@ -128,8 +128,8 @@ def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `
       steer whatif apply -f web.yaml
       steer whatif kill-node node-2
     """
-    given: Session = ctx.obj
-    ctx.obj = SimulatedSession(given.cluster, given.namespace, given.config, given.timeout, given.acting)
+    session: Session = ctx.obj
+    ctx.obj = SimulatedSession(session.cluster, session.namespace, session.config, session.timeout, session.acting)
 
 
 @click.command("kill-node")
@@ -175,35 +175,35 @@ def forecast_rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
         yield ["refused", name(thing), thing.reason]
     for thing in forecast.changed:
         yield ["changed", name(thing), "; ".join(filter(None, (_fields(thing), thing.reason)))]
-    for what, things in (("created", forecast.made), ("removed", forecast.removed)):
+    for effect, things in (("created", forecast.made), ("removed", forecast.removed)):
         for thing in things:
             if not thing.workload:
-                lost = "will not be replaced" if what == "removed" and thing.kind == "Pod" else ""
-                yield [what, name(thing), "; ".join(filter(None, (_nodes_text("on", [thing]), thing.reason, lost)))]
+                lost = "will not be replaced" if effect == "removed" and thing.kind == "Pod" else ""
+                yield [effect, name(thing), "; ".join(filter(None, (_nodes_text("on", [thing]), thing.reason, lost)))]
         for pods in _by_workload(things):
-            yield [what, _pods(pods, namespace), _nodes_text("on", pods)]
+            yield [effect, _pods(pods, namespace), _nodes_text("on", pods)]
     moves = {(move.new.namespace, move.new.name): move.old for move in forecast.moved}
     for pods in _by_workload(move.new for move in forecast.moved):
         old = [moves[pod.namespace, pod.name] for pod in pods]
         yield ["replaced", _pods(pods, namespace), f"{_nodes_text('on', old)} by new pods {_nodes_text('on', pods)}"]
-    for what, things in (("pending", forecast.pending), ("not ready", forecast.unready)):
+    for effect, things in (("pending", forecast.pending), ("not ready", forecast.unready)):
         for thing in things:
             if not thing.workload:
-                yield [what, name(thing), thing.reason]
+                yield [effect, name(thing), thing.reason]
         for pods in _by_workload(things):
             for reason in dict.fromkeys(pod.reason for pod in pods):
-                yield [what, _pods([pod for pod in pods if pod.reason == reason], namespace), reason]
+                yield [effect, _pods([pod for pod in pods if pod.reason == reason], namespace), reason]
     for thing in forecast.endangered:
         yield ["at risk", name(thing), thing.reason]
 
 
 def _by_workload(things: Iterable[Thing]) -> Iterable[list[Thing]]:
     """Group pods by their workload."""
-    found: dict[tuple[str, str], list[Thing]] = {}
+    groups: dict[tuple[str, str], list[Thing]] = {}
     for thing in things:
         if thing.workload:
-            found.setdefault((thing.namespace, thing.workload), []).append(thing)
-    return found.values()
+            groups.setdefault((thing.namespace, thing.workload), []).append(thing)
+    return groups.values()
 
 
 def _pods(pods: list[Thing], namespace: str) -> str:
@@ -211,20 +211,22 @@ def _pods(pods: list[Thing], namespace: str) -> str:
     return f"{len(pods)} pod{'s' * (len(pods) > 1)} of {pods[0].workload}{elsewhere}"
 
 
-def _nodes_text(word: str, pods: list[Thing]) -> str:
+def _nodes_text(preposition: str, pods: list[Thing]) -> str:
     """`on node-1 (2), node-2`."""
     nodes: dict[str, int] = {}
     for pod in pods:
         if pod.node:
             nodes[pod.node] = nodes.get(pod.node, 0) + 1
     places = [f"{node} ({count})" if count > 1 else node for node, count in sorted(nodes.items())]
-    return f"{word} {', '.join(places)}" if places else ""
+    return f"{preposition} {', '.join(places)}" if places else ""
 
 
 def _fields(thing: Thing) -> str:
-    changes = [f"{one.path}: {_short(one.before)} → {_short(one.after)}" for one in thing.changes[:VALUES_SHOWN]]
-    left = len(thing.changes) - len(changes)
-    return ", ".join([*changes, *([f"and {left} more fields"] if left else [])])
+    changes = [
+        f"{change.path}: {_short(change.before)} → {_short(change.after)}" for change in thing.changes[:VALUES_SHOWN]
+    ]
+    omitted = len(thing.changes) - len(changes)
+    return ", ".join([*changes, *([f"and {omitted} more fields"] if omitted else [])])
 
 
 def _short(value: str) -> str:

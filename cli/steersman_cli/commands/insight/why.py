@@ -33,10 +33,10 @@ from steersman_common.terminal import printable
 
 COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}
 VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
-LOG_LINES: Final = 5  # of a container that logs the cause itself
+LOG_LINES: Final = 5  # printed when a container's log shows the cause
 WIDTH: Final = 100  # when the terminal's width is unknown
 
-AnswerWithLog = tuple[Answer, list[str]]  # with the end of the output that it points to
+AnswerWithLog = tuple[Answer, list[str]]  # an answer, and the last lines of the log that it refers to
 
 
 @click.command()
@@ -82,7 +82,7 @@ def why(
 
     async def work(api: AsyncClient) -> list[AnswerWithLog]:
         if files:
-            return [(found, []) for found in await _refusals(session, api, files, recursive=recursive)]
+            return [(answer, []) for answer in await _refusals(session, api, files, recursive=recursive)]
         if len(what) == 1 and "://" in what[0]:
             if any(options.values()):
                 raise click.UsageError("a URL is followed now, from the nodes: remove --at, --since and --from")
@@ -94,11 +94,11 @@ def why(
         if what[0] in VERBS:
             (target,) = await targets(session, api, what[1:])
             name = target.names[0] if target.names else ""
-            place = namespace_for(target.info, session)
-            return [(await api.why(target.key, name, place, verb=what[0], timeout=session.timeout), [])]
+            namespace = namespace_for(target.info, session)
+            return [(await api.why(target.key, name, namespace, verb=what[0], timeout=session.timeout), [])]
         target, name = await _find_target(session, api, what)
         pod = options["client"].removeprefix("pod/").removeprefix("pods/")
-        found = await api.why(
+        answer = await api.why(
             target.key,
             name,
             namespace_for(target.info, session),
@@ -107,21 +107,21 @@ def why(
             client=pod,
             timeout=session.timeout,
         )
-        has_log = found.log is not None and not options["at"]
-        return [(found, await last_lines(api, found.object.namespace, found.log) if has_log and found.log else [])]
+        has_log = answer.log is not None and not options["at"]
+        return [(answer, await last_lines(api, answer.object.namespace, answer.log) if has_log and answer.log else [])]
 
     answers = session.run(work)
     if output == "json":
-        documents: Any = [found.to_dict() for found, _ in answers]
+        documents: Any = [answer.to_dict() for answer, _ in answers]
         click.echo(json.dumps(documents if files else documents[0], indent=2))
         return 0
-    for found, lines in answers:
-        _print(found, lines)
+    for answer, lines in answers:
+        _print(answer, lines)
     return 0
 
 
 async def _problems(session: Session, api: AsyncClient, at: str) -> Answer:
-    """The problems of the cluster. For a user who may not list all pods, those of the current namespace."""
+    """Return the cluster's problems, or only the current namespace's if the user may not list all pods."""
     if not session.explicit_namespace:
         everywhere = await api.problems(at=at, timeout=session.timeout)
         if "pods" not in everywhere.hidden:
@@ -130,7 +130,7 @@ async def _problems(session: Session, api: AsyncClient, at: str) -> Answer:
 
 
 async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) -> tuple[Target, str]:
-    """The object to explain; of a name alone, the first that `get all` would show under it."""
+    """Find the object to explain. A bare name is looked up in the kinds of `get all`, workloads first."""
     if len(what) != 1 or "/" in what[0]:
         return await single_target(session, api, what)
     kinds = [info for info in await session.kinds(api) if "all" in info.categories and "get" in info.verbs]
@@ -148,37 +148,37 @@ async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) 
 async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *, recursive: bool) -> list[Answer]:
     """Explain whether the cluster would accept each manifest."""
     manifests = read_manifests(files, recursive=recursive)
-    found = []
+    answers = []
     for manifest, (target, namespace) in zip(manifests, await targets_of(session, api, manifests), strict=True):
-        (tried,) = await api.apply(
+        (result,) = await api.apply(
             [manifest.document], namespace=session.namespace, dry_run=True, timeout=session.timeout
         )
-        refusal = tried.error.message if tried.error is not None else ""
+        refusal = result.error.message if result.error is not None else ""
         verb = "" if refusal else "create"
-        found.append(
+        answers.append(
             await api.why(target.key, manifest.name, namespace, verb=verb, refusal=refusal, timeout=session.timeout)
         )
-    return found
+    return answers
 
 
-def _print(found: Answer, lines: Sequence[str]) -> None:
-    click.secho(printable(found.answer), fg=COLOURS.get(found.state), bold=True)
-    findings = list(found.findings)
-    if lines and found.log is not None:
-        which = f"{found.log.pod} -c {found.log.container}{' --previous' if found.log.previous else ''}"
-        which += f" -n {found.object.namespace}"
-        words = tuple(Finding(text=line) for line in lines)
-        findings.insert(0, Finding(text=f"last log lines (steer logs {which}):", findings=words))
+def _print(answer: Answer, lines: Sequence[str]) -> None:
+    click.secho(printable(answer.answer), fg=COLOURS.get(answer.state), bold=True)
+    findings = list(answer.findings)
+    if lines and answer.log is not None:
+        log_args = f"{answer.log.pod} -c {answer.log.container}{' --previous' if answer.log.previous else ''}"
+        log_args += f" -n {answer.object.namespace}"
+        log_findings = tuple(Finding(text=line) for line in lines)
+        findings.insert(0, Finding(text=f"last log lines (steer logs {log_args}):", findings=log_findings))
     for line in tree(findings, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
         print_line(line)
-    if found.state == "unknown":
-        click.echo(f"checked: {', '.join(found.looked_at)}")
-    if found.hidden:
-        click.echo(f"omitted because you do not have permission to read them: {', '.join(found.hidden)}", err=True)
+    if answer.state == "unknown":
+        click.echo(f"checked: {', '.join(answer.looked_at)}")
+    if answer.hidden:
+        click.echo(f"omitted because you do not have permission to read them: {', '.join(answer.hidden)}", err=True)
 
 
 async def last_lines(api: AsyncClient, namespace: str, log: LogReference) -> list[str]:
-    """The end of a container's output; nothing where it can't be read."""
+    """Return the last lines of a container's log, or an empty list if the log cannot be read."""
     request = LogsRequest(
         namespace=namespace, pod=log.pod, container=log.container, previous=log.previous, tail_lines=LOG_LINES
     )
@@ -193,19 +193,21 @@ async def last_lines(api: AsyncClient, namespace: str, log: LogReference) -> lis
 
 def tree(findings: Sequence[Finding], now: dt.datetime, width: int = WIDTH, indent: str = "") -> Iterator[str]:
     """Findings as the lines of a tree, no wider than a terminal."""
-    for number, found in enumerate(findings):
+    for number, finding in enumerate(findings):
         last = number == len(findings) - 1
-        rest = indent + ("   " if last else "│  ")
+        child_indent = indent + ("   " if last else "│  ")
         wrapped = textwrap.wrap(
-            printable(found.text) + _when(found, now), max(width - len(rest), 40), break_on_hyphens=False
+            printable(finding.text) + _age_and_revision(finding, now),
+            max(width - len(child_indent), 40),
+            break_on_hyphens=False,
         )
         yield indent + ("└─ " if last else "├─ ") + (wrapped[0] if wrapped else "")
-        yield from (rest + ("│  " if found.findings else "") + line for line in wrapped[1:])
-        yield from tree(found.findings, now, width, rest)
+        yield from (child_indent + ("│  " if finding.findings else "") + line for line in wrapped[1:])
+        yield from tree(finding.findings, now, width, child_indent)
 
 
-def _when(found: Finding, now: dt.datetime) -> str:
-    parts = [f"{human_duration((now - parse_time(found.time)).total_seconds())} ago"] if found.time else []
-    if found.revision:
-        parts.append(f"revision {found.revision}")
+def _age_and_revision(finding: Finding, now: dt.datetime) -> str:
+    parts = [f"{human_duration((now - parse_time(finding.time)).total_seconds())} ago"] if finding.time else []
+    if finding.revision:
+        parts.append(f"revision {finding.revision}")
     return f" ({', '.join(parts)})" if parts else ""

@@ -1,4 +1,4 @@
-"""`create`: objects from manifests, or by the generators of its subcommands."""
+"""`create`: create objects from manifests, or with a generator subcommand."""
 
 from __future__ import annotations
 
@@ -72,20 +72,20 @@ def create(
     if context.invoked_subcommand:
         return 0
     session: Session = context.obj
-    found = read_manifests(files, recursive=recursive)
+    manifests = read_manifests(files, recursive=recursive)
     if edit:
-        text = run_editor("---\n".join(yaml_text(manifest.document) for manifest in found))
-        found = list(parse_manifests("the edited file", text))
+        text = run_editor("---\n".join(yaml_text(manifest.document) for manifest in manifests))
+        manifests = list(parse_manifests("the edited file", text))
 
     async def work(client: AsyncClient) -> int:
-        for manifest in found:
+        for manifest in manifests:
             check_namespace(session, manifest.document)
         return await run_all(
             (
                 f'error when creating "{manifest.source}"',
                 how.create(session, client, manifest.document, validation=VALIDATIONS[validate]),
             )
-            for manifest in found
+            for manifest in manifests
         )
 
     return session.run(work)

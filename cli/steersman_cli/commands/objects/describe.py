@@ -37,12 +37,12 @@ def describe(
 
     async def work(client: AsyncClient) -> None:
         if files:
-            meant = await targets_of(session, client, read_manifests(files, recursive=recursive))
+            selected = await targets_of(session, client, read_manifests(files, recursive=recursive))
         else:
-            found = await targets(session, client, what)
-            meant = [(target, namespace_for(target.info, session, everywhere=all_namespaces)) for target in found]
+            named = await targets(session, client, what)
+            selected = [(target, namespace_for(target.info, session, everywhere=all_namespaces)) for target in named]
         printed = 0
-        for target, namespace in meant:
+        for target, namespace in selected:
             if target.names:
                 documents = [await client.get(target.key, name, namespace) for name in target.names]
             else:

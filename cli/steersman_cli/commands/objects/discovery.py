@@ -83,7 +83,7 @@ def api_resources(
 
 
 def resource_list(kinds: Iterable[pb.KindInfo]) -> dict[str, Any]:
-    """The kinds of all groups as one meta/v1 APIResourceList, which kubectl prints, too."""
+    """Build one meta/v1 APIResourceList for the kinds of all groups, as kubectl does."""
     resources = []
     for info in kinds:
         group, _, version = info.api_version.rpartition("/")
@@ -125,7 +125,7 @@ def cluster_info(session: Session) -> None:
       steer cluster-info
     """
     session.run(lambda client: client.cluster_status(timeout=session.timeout))  # checks that it responds
-    found = configuration.load(session.config, session.cluster)
-    click.echo(f"Kubernetes control plane is running at {server_of(found)}")
-    click.echo(f"Steersman's gRPC API is running at {', '.join(found.members)}")
+    cluster = configuration.load(session.config, session.cluster)
+    click.echo(f"Kubernetes control plane is running at {server_of(cluster)}")
+    click.echo(f"Steersman's gRPC API is running at {', '.join(cluster.members)}")
     click.echo(f"\nFor its members, leader and revision, use '{program()} cluster status'.")

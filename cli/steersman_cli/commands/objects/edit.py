@@ -28,7 +28,7 @@ from steersman_cli.framework.session import Session, namespace_for, single_targe
 
 
 def _editor_command(editor: str) -> list[str]:
-    """The words of $EDITOR. On Windows a backslash is no escape, and a path with spaces needs no quotes."""
+    """Split $EDITOR into arguments. On Windows, backslashes do not escape, and paths with spaces need no quotes."""
     if sys.platform == "win32":
         words = [word.strip("\"'") for word in shlex.split(editor, posix=False)]
         for count in range(len(words), 0, -1):
@@ -57,8 +57,8 @@ def run_editor(text: str) -> str:
             f'unable to launch the editor "{editor}": set EDITOR to an installed editor'
         ) from error
     except ValueError as error:
-        kept = path.rename(path.with_suffix(".kept.yaml"))
-        raise click.ClickException(f"cannot read the edited file, which was saved as {kept}: {error}") from error
+        saved_path = path.rename(path.with_suffix(".kept.yaml"))
+        raise click.ClickException(f"cannot read the edited file, which was saved as {saved_path}: {error}") from error
     finally:
         path.unlink(missing_ok=True)
     if code != 0:
@@ -75,7 +75,7 @@ CANCELLED: Final = "Edit cancelled, no changes made."
 
 
 def _save_rejected_edit(text: str) -> None:
-    """Save text that could not be stored, and say where."""
+    """Save a rejected edit to a temporary file, and print its path."""
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="steer-edit-", suffix=".yaml", delete=False) as file:
         file.write(text)
     click.echo(f'A copy of your changes has been stored to "{file.name}"', err=True)
@@ -100,12 +100,12 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
         namespace = namespace_for(target.info, session)
         stored = without_managers(await client.get(target.key, name, namespace, timeout=session.timeout))
         before = yaml_text(stored)
-        why: list[str] = []
+        errors: list[str] = []
         text = before
         while True:
-            changed = await asyncio.to_thread(run_editor, HELP + "".join(f"# {line}\n" for line in why) + text)
+            changed = await asyncio.to_thread(run_editor, HELP + "".join(f"# {line}\n" for line in errors) + text)
             if not changed.strip() or changed in (before, text):
-                if not why:
+                if not errors:
                     print_line(CANCELLED)
                     return
                 _save_rejected_edit(changed)
@@ -114,7 +114,7 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
             try:
                 (new,) = manifests(changed)
             except ValueError as error:
-                why = [f"The edited file had a syntax error: {error}"]
+                errors = [f"The edited file had a syntax error: {error}"]
                 continue
             if _identity(new) != _identity(stored):
                 _save_rejected_edit(changed)
@@ -128,7 +128,11 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
                     _save_rejected_edit(changed)
                     raise
                 print_errors(click.ClickException(f'{target.resource} "{name}" is invalid'))
-                why = [f'{target.resource} "{name}" was not valid:', *(f"* {line}" for line in cause_lines(error)), ""]
+                errors = [
+                    f'{target.resource} "{name}" was not valid:',
+                    *(f"* {line}" for line in cause_lines(error)),
+                    "",
+                ]
             else:
                 return
 

@@ -15,8 +15,8 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session, program
 
-WIDTH: Final = 76  # of a line of prose, before which there are four blanks
-ENUM_SHOWN: Final = 4  # values of a field in a list of fields; the field's own page has all
+WIDTH: Final = 76  # of a description, without its indentation of four spaces
+ENUM_SHOWN: Final = 4  # enum values in a list of fields; explaining the field itself shows them all
 Schema = Mapping[str, Any]
 
 
@@ -27,12 +27,14 @@ class Schemas:
     named: Mapping[str, Schema]
 
     def target(self, schema: Schema) -> str:
-        """The name of the schema that this one refers to, or nothing."""
-        reference = schema.get("$ref") or next((one["$ref"] for one in schema.get("allOf", ()) if "$ref" in one), "")
+        """Return the name of the schema that `schema` refers to, or an empty string."""
+        reference = schema.get("$ref") or next(
+            (linked["$ref"] for linked in schema.get("allOf", ()) if "$ref" in linked), ""
+        )
         return str(reference).rpartition("/")[2]
 
     def chain(self, schema: Schema) -> Iterator[Schema]:
-        """The schema, what it refers to, and what the items or values of that are: all that describe a place."""
+        """Yield every schema that describes a field: its own, the referenced schema, and those of items or values."""
         yield schema
         if name := self.target(schema):
             yield from self.chain(self.named[name])
@@ -41,17 +43,17 @@ class Schemas:
                 yield from self.chain(schema[part])
 
     def fields(self, schema: Schema) -> tuple[Schema, frozenset[str]]:
-        """The fields below a place, in it or in its items, and which of them are required."""
-        for one in self.chain(schema):
-            if "properties" in one:
-                return one["properties"], frozenset(one.get("required", ()))
+        """Return the fields of a schema or of its items, and the names of the required fields."""
+        for linked in self.chain(schema):
+            if "properties" in linked:
+                return linked["properties"], frozenset(linked.get("required", ()))
         return {}, frozenset()
 
     def type_of(self, schema: Schema) -> str:
-        """The type as people write it: []Container, map[string]string, Object."""
+        """Format the type as kubectl does: []Container, map[string]string, Object."""
         if name := self.target(schema):
-            plain = self.named[name].get("type", "object")  # a time is a string, but int-or-string has its own name
-            return name.rpartition(".")[2] if plain == "object" else str(plain)
+            json_type = self.named[name].get("type", "object")  # a time is a string, but int-or-string has its own name
+            return name.rpartition(".")[2] if json_type == "object" else str(json_type)
         if "items" in schema:
             return f"[]{self.type_of(schema['items'])}"
         if isinstance(schema.get("additionalProperties"), dict):
@@ -60,14 +62,13 @@ class Schemas:
         return "Object" if kind == "object" else kind
 
 
-def _described(schemas: Iterable[Schema]) -> list[str]:
-    """The lines of all that is said in some schemas."""
+def _description_lines(schemas: Iterable[Schema]) -> list[str]:
     texts = [str(schema["description"]) for schema in schemas if schema.get("description")]
     return [line for text in texts for line in wrapped(text)] or ["<no description>"]
 
 
 def wrapped(text: str) -> list[str]:
-    """Prose in lines; its own line breaks stay."""
+    """Wrap text, and keep its existing line breaks."""
     lines = []
     for paragraph in text.split("\n"):
         lines += textwrap.wrap(paragraph, WIDTH, break_long_words=False, break_on_hyphens=False) or [""]
@@ -75,9 +76,7 @@ def wrapped(text: str) -> list[str]:
 
 
 def explained(answer: pb.SchemaResponse, path: list[str], *, recursive: bool) -> Iterator[str]:
-    """The lines about a kind, or about the field that a path leads to. Raises click.ClickException at a field that
-    is not there.
-    """
+    """Yield the documentation of a kind, or of the field at `path`. Raises click.ClickException for unknown fields."""
     schemas = Schemas(json.loads(answer.schemas))
     group, _, version = answer.kind.api_version.rpartition("/")
     if group:
@@ -85,47 +84,52 @@ def explained(answer: pb.SchemaResponse, path: list[str], *, recursive: bool) ->
     yield f"KIND:       {answer.kind.kind}"
     yield f"VERSION:    {version}"
     yield ""
-    place: Schema = schemas.named[answer.root]
+    schema: Schema = schemas.named[answer.root]
     for name in path:
-        fields, _ = schemas.fields(place)
+        fields, _ = schemas.fields(schema)
         if name not in fields:
             raise click.ClickException(f'field "{name}" does not exist')
-        place = fields[name]
+        schema = fields[name]
     if path:
-        yield f"FIELD: {path[-1]} <{schemas.type_of(place)}>"
-        if values := _values(schemas, place):
+        yield f"FIELD: {path[-1]} <{schemas.type_of(schema)}>"
+        if values := _enum_values(schemas, schema):
             yield "ENUM:"
             yield from (f"    {value}" for value in values)
         else:
             yield ""
         yield ""
     yield "DESCRIPTION:"
-    yield from (f"    {line}".rstrip() for line in _described(schemas.chain(place)))
+    yield from (f"    {line}".rstrip() for line in _description_lines(schemas.chain(schema)))
     yield ""
-    if schemas.fields(place)[0]:
+    if schemas.fields(schema)[0]:
         yield "FIELDS:"
-        yield from _listed(schemas, place, "  ", frozenset(), recursive=recursive)
+        yield from _field_lines(schemas, schema, "  ", frozenset(), recursive=recursive)
     yield ""
 
 
-def _values(schemas: Schemas, schema: Schema) -> list[str]:
-    return next((sorted(map(str, one["enum"])) for one in schemas.chain(schema) if "enum" in one), [])
+def _enum_values(schemas: Schemas, schema: Schema) -> list[str]:
+    return next((sorted(map(str, linked["enum"])) for linked in schemas.chain(schema) if "enum" in linked), [])
 
 
-def _listed(schemas: Schemas, place: Schema, indent: str, within: frozenset[str], *, recursive: bool) -> Iterator[str]:
-    """A line for each field; what it means, or, `recursive`, the fields below it, not repeating an enclosing type."""
-    fields, required = schemas.fields(place)
+def _field_lines(
+    schemas: Schemas, schema: Schema, indent: str, enclosing: frozenset[str], *, recursive: bool
+) -> Iterator[str]:
+    """Yield each field with its description, or with its nested fields if `recursive`.
+
+    The `enclosing` types are not expanded again, because schemas can refer to themselves.
+    """
+    fields, required = schemas.fields(schema)
     for name, field in sorted(fields.items()):
         yield f"{indent}{name}\t<{schemas.type_of(field)}>{' -required-' if name in required else ''}"
-        if values := _values(schemas, field):
+        if values := _enum_values(schemas, field):
             yield f"{indent}enum: {', '.join(values[:ENUM_SHOWN])}{', ....' if len(values) > ENUM_SHOWN else ''}"
         if not recursive:
-            yield from (f"{indent}  {line}".rstrip() for line in _described([field]))
+            yield from (f"{indent}  {line}".rstrip() for line in _description_lines([field]))
             yield ""
             continue
-        types = frozenset(target for one in schemas.chain(field) if (target := schemas.target(one)))
-        if not types & within:
-            yield from _listed(schemas, field, indent + "  ", within | types, recursive=True)
+        types = frozenset(target for linked in schemas.chain(field) if (target := schemas.target(linked)))
+        if not types & enclosing:
+            yield from _field_lines(schemas, field, indent + "  ", enclosing | types, recursive=True)
 
 
 @click.command()

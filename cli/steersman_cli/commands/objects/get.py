@@ -21,7 +21,7 @@ from steersman_cli.framework.session import Session, Target, label_of, namespace
 
 T = TypeVar("T")
 Document = dict[str, Any]
-Chosen = list[tuple[Target, str]]  # with the namespace, "" for all
+Selection = list[tuple[Target, str]]  # each target with its namespace, or "" for all namespaces
 
 selector_option = click.option(
     "-l", "--selector", default="", help="Label selector to filter on, such as app=web or 'tier in (a,b)'."
@@ -89,19 +89,19 @@ def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recu
 
 async def _selected_targets(
     session: Session, client: AsyncClient, what: Sequence[str], options: dict[str, Any]
-) -> Chosen:
-    found = await targets(session, client, what)
+) -> Selection:
+    requested = await targets(session, client, what)
     everywhere = options["all_namespaces"]
-    if any(target.names for target in found):
+    if any(target.names for target in requested):
         if everywhere:
             raise click.ClickException("a resource cannot be retrieved by name across all namespaces")
         if options["selector"] or options["field_selector"]:
             raise click.ClickException("name cannot be provided when a selector is specified")
-    return [(target, namespace_for(target.info, session, everywhere=everywhere)) for target in found]
+    return [(target, namespace_for(target.info, session, everywhere=everywhere)) for target in requested]
 
 
-async def print_objects(session: Session, client: AsyncClient, chosen: Chosen, options: dict[str, Any]) -> int:
-    """Show what was chosen, by the options of `get`; return the exit code."""
+async def print_objects(session: Session, client: AsyncClient, selection: Selection, options: dict[str, Any]) -> int:
+    """Print the selected objects according to the options of `get`, and return the exit code."""
     watch = options["watch"] or options["watch_only"]
     if options["output_watch_events"] and not watch:
         raise click.UsageError("--output-watch-events option can only be used with --watch or --watch-only")
@@ -111,20 +111,20 @@ async def print_objects(session: Session, client: AsyncClient, chosen: Chosen, o
         # Resolved once, so that all kinds and pages show one state.
         options["at"] = (await client.moment(options["at"], timeout=session.timeout)).at
     if watch:
-        if len(chosen) != 1 or len(chosen[0][0].names) > 1:
+        if len(selection) != 1 or len(selection[0][0].names) > 1:
             raise click.ClickException("you may only specify a single resource type")
-        return await _follow(session, client, *chosen[0], options)
+        return await _watch(session, client, *selection[0], options)
     view = _View(session, client, options)
     if options["output"] in (None, "wide"):
-        await view.tables(chosen)
+        await view.tables(selection)
     else:
-        await view.documents(chosen)
+        await view.documents(selection)
     print_errors(*view.errors)
     return 1 if view.errors else 0
 
 
 class _View:
-    """One answer to `get`: what can be shown is shown, errors are reported after it."""
+    """Prints the objects that can be read, and collects the errors to report afterwards."""
 
     def __init__(self, session: Session, client: AsyncClient, options: dict[str, Any]) -> None:
         self.errors: list[ApiError] = []
@@ -132,12 +132,12 @@ class _View:
         self._client = client
         self._options = options
 
-    async def tables(self, chosen: Chosen) -> None:
-        """A table for each kind, names with their kinds where there are several."""
-        kinds = len({target.key for target, _ in chosen})
-        blank = False
+    async def tables(self, selection: Selection) -> None:
+        """Print a table for each kind. With several kinds, prefix each name with its kind."""
+        kinds = len({target.key for target, _ in selection})
+        printed = False
         groups: list[tuple[Target, Document]] = []
-        for target, namespace in chosen:
+        for target, namespace in selection:
             for table in await self._tables(target, namespace):
                 if groups and groups[-1][0].key == target.key:
                     groups[-1][1]["rows"] += table["rows"]
@@ -149,63 +149,65 @@ class _View:
             if kinds > 1 or self._options["show_kind"]:
                 for row in table["rows"]:
                     row["cells"][0] = label_of(target.info.api_version, target.info.kind, row["cells"][0])
-            if blank:
+            if printed:
                 click.echo()
             everywhere = self._options["all_namespaces"] and target.info.namespaced
             print_table(table, self._options, namespaces=everywhere, headers=not self._options["no_headers"])
-            blank = True
-        if not blank and not self.errors and not self._options["ignore_not_found"]:
-            everywhere = self._options["all_namespaces"] or not any(target.info.namespaced for target, _ in chosen)
-            where = "" if everywhere else f" in {self._session.namespace} namespace."
-            click.echo(f"No resources found{where}", err=True)
+            printed = True
+        if not printed and not self.errors and not self._options["ignore_not_found"]:
+            everywhere = self._options["all_namespaces"] or not any(target.info.namespaced for target, _ in selection)
+            scope = "" if everywhere else f" in {self._session.namespace} namespace."
+            click.echo(f"No resources found{scope}", err=True)
 
-    async def documents(self, chosen: Chosen) -> None:
-        """Print all of them in the requested format."""
+    async def documents(self, selection: Selection) -> None:
+        """Print the objects in the format given with --output."""
         options = self._options
-        found: list[Document] = []
-        for target, namespace in chosen:
-            found += await self._documents(target, namespace)
+        objects: list[Document] = []
+        for target, namespace in selection:
+            objects += await self._documents(target, namespace)
         if options["sort_by"]:
             from steersman_cli.formats.columns import sorted_by  # noqa: PLC0415 - seldom needed
 
-            found = sorted_by(found, options["sort_by"])
-        single = len(chosen) == 1 and len(chosen[0][0].names) == 1
-        if found or not single:
+            objects = sorted_by(objects, options["sort_by"])
+        single = len(selection) == 1 and len(selection[0][0].names) == 1
+        if objects or not single:
             headers = not options["no_headers"]
             print_documents(
-                found, options["output"], single=single, managed=options["show_managed_fields"], headers=headers
+                objects, options["output"], single=single, managed=options["show_managed_fields"], headers=headers
             )
 
-    async def _tried(self, read: Awaitable[T]) -> list[T]:
-        """What was read, or nothing and one more error."""
+    async def _try_read(self, read: Awaitable[T]) -> list[T]:
+        """Return a list with the result of `read`. If it fails, record the error and return an empty list."""
         try:
             return [await read]
         except ApiError as error:
             if error.reason == "ServiceUnavailable":
-                raise  # the next would wait as long
+                raise  # every further read would wait just as long
             if error.reason != "NotFound" or not self._options["ignore_not_found"]:
                 self.errors.append(error)
             return []
 
     async def _tables(self, target: Target, namespace: str) -> list[Document]:
         if target.names:
-            rows = [table for name in target.names for table in await self._tried(self._row(target, namespace, name))]
-            await self._measure(target, namespace, rows)
+            rows = [
+                table for name in target.names for table in await self._try_read(self._row(target, namespace, name))
+            ]
+            await self._add_claim_usage(target, namespace, rows)
             return rows
         request = _list_request(target, namespace, self._options)
-        tables = await self._tried(self._client.table(request, timeout=self._session.timeout))
-        await self._measure(target, namespace, tables)
+        tables = await self._try_read(self._client.table(request, timeout=self._session.timeout))
+        await self._add_claim_usage(target, namespace, tables)
         if tables and self._options["sort_by"]:
             from steersman_cli.formats.columns import sorted_by  # noqa: PLC0415 - seldom needed
 
-            found = await self._documents(target, namespace)
-            documents = sorted_by(found, self._options["sort_by"], somewhere=False)
+            objects = await self._documents(target, namespace)
+            documents = sorted_by(objects, self._options["sort_by"], somewhere=False)
             order = {_identity(document): i for i, document in enumerate(documents)}
             tables[0]["rows"].sort(key=lambda row: order.get(_identity(row["object"]), len(order)))
         return tables
 
-    async def _measure(self, target: Target, namespace: str, tables: list[Document]) -> None:
-        """Add to claims how full they are."""
+    async def _add_claim_usage(self, target: Target, namespace: str, tables: list[Document]) -> None:
+        """Add the usage column to tables of PersistentVolumeClaims."""
         if target.key == "v1/PersistentVolumeClaim" and not self._options["at"]:
             from steersman_cli.formats import fullness  # noqa: PLC0415 - seldom needed
 
@@ -232,7 +234,7 @@ class _View:
             return [
                 document
                 for name in target.names
-                for document in await self._tried(
+                for document in await self._try_read(
                     get(target.key, name, namespace, subresource=subresource, at=at, timeout=timeout)
                 )
             ]
@@ -244,7 +246,7 @@ class _View:
             at=at,
             timeout=timeout,
         )
-        return [document for listed in await self._tried(read) for document in listed.items]
+        return [document for listed in await self._try_read(read) for document in listed.items]
 
 
 def _identity(document: Document) -> tuple[str, str]:
@@ -264,8 +266,8 @@ def _list_request(target: Target, namespace: str, options: dict[str, Any], name:
 def print_table(
     table: Document, options: dict[str, Any], *, namespaces: bool, headers: bool, widths: list[int] | None = None
 ) -> None:
-    """Print a Table with the columns of labels that the options ask for."""
-    keys = [key for several in options["label_columns"] for key in several.split(",")]
+    """Print a Table, with the extra columns of --label-columns and --show-labels."""
+    keys = [key for argument in options["label_columns"] for key in argument.split(",")]
     table["columnDefinitions"] += [{"name": key.rpartition("/")[2]} for key in keys]
     if options["show_labels"]:
         table["columnDefinitions"].append({"name": "Labels"})
@@ -277,9 +279,7 @@ def print_table(
     print_rows(rows_of(table, wide=options["output"] == "wide", headers=headers, namespaces=namespaces), widths)
 
 
-async def _follow(
-    session: Session, client: AsyncClient, target: Target, namespace: str, options: dict[str, Any]
-) -> int:
+async def _watch(session: Session, client: AsyncClient, target: Target, namespace: str, options: dict[str, Any]) -> int:
     """Show the present state, then every change, until interrupted."""
     listed = _list_request(target, namespace, options, *target.names)
     revision = 0
@@ -296,7 +296,7 @@ async def _follow(
         as_table=options["output"] in (None, "wide"),
         revision=revision,
     )
-    show = _printer(options, namespaces=options["all_namespaces"] and target.info.namespaced)
+    show = _event_printer(options, namespaces=options["all_namespaces"] and target.info.namespaced)
     while True:
         try:
             async for response in client.transport.stream("Objects", "Watch", request):
@@ -312,20 +312,20 @@ async def _follow(
             await asyncio.sleep(0.5)
 
 
-def _printer(options: dict[str, Any], *, namespaces: bool) -> Callable[[str, Document], None]:
-    """How an event of a watch is shown: what happened, and the object or its row."""
+def _event_printer(options: dict[str, Any], *, namespaces: bool) -> Callable[[str, Document], None]:
+    """Return a function that prints a watch event, given its type and its object or Table."""
     widths: list[int] = []
 
-    def show(what: str, document: Document) -> None:
+    def show(event_type: str, document: Document) -> None:
         if options["output"] not in (None, "wide"):
             if options["output_watch_events"]:
-                document = {"type": what, "object": document}
+                document = {"type": event_type, "object": document}
             print_documents([document], options["output"], single=True, managed=options["show_managed_fields"])
             return
         if options["output_watch_events"]:
             document["columnDefinitions"].insert(0, {"name": "Event"})
             for row in document["rows"]:
-                row["cells"].insert(0, what)
+                row["cells"].insert(0, event_type)
         print_table(
             document, options, namespaces=namespaces, headers=not widths and not options["no_headers"], widths=widths
         )

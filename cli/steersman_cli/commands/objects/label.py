@@ -25,8 +25,8 @@ class MetadataField:
     field: str
     noun: str
     command: str
-    clash: Callable[[list[str]], str]  # how existing values are reported
-    done: Callable[[Mapping[str, str], Mapping[str, str]], str]  # by what was there before and after
+    conflict_message: Callable[[list[str]], str]  # for existing values, without --overwrite
+    outcome: Callable[[Mapping[str, str], Mapping[str, str]], str]  # the word to print, from the old and new values
 
 
 def _labeled(before: Mapping[str, str], after: Mapping[str, str]) -> str:
@@ -38,37 +38,37 @@ ANNOTATIONS: Final = MetadataField(
     "annotations",
     "annotation",
     "annotate",
-    lambda clashes: f"--overwrite is false but found the following declared annotation(s): {'; '.join(clashes)}",
+    lambda conflicts: f"--overwrite is false but found the following declared annotation(s): {'; '.join(conflicts)}",
     lambda _before, _after: "annotated",
 )
 
 
 def split(words: tuple[str, ...], kind: MetadataField) -> tuple[tuple[str, ...], dict[str, str | None]]:
-    """The selected objects, and the changes: None removes.
+    """Split arguments into object names and changes. A value of None removes its key.
 
     Raises:
-        click.ClickException: no change is named, or a value is invalid.
+        click.ClickException: an object follows a change, a key is both set and removed, or a label value is invalid.
     """
     first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
     changes: dict[str, str | None] = {}
     for word in words[first:]:
-        key, found, value = word.partition("=")
-        if not found and not word.endswith("-"):
+        key, equals, value = word.partition("=")
+        if not equals and not word.endswith("-"):
             raise click.ClickException(f"all resources must be specified before {kind.noun} changes: {word}")
-        key = key if found else word[:-1]
-        if key in changes and (changes[key] is None) == bool(found):
-            raise click.ClickException(f"can not both modify and remove {_a(kind.noun)} in the same command")
-        if found and kind is LABELS and (_LABEL_VALUE.fullmatch(value) is None or len(value) > 63):
+        key = key if equals else word[:-1]
+        if key in changes and (changes[key] is None) == bool(equals):
+            raise click.ClickException(f"can not both modify and remove {_with_article(kind.noun)} in the same command")
+        if equals and kind is LABELS and (_LABEL_VALUE.fullmatch(value) is None or len(value) > 63):
             raise click.ClickException(
                 f'invalid label value: "{word}": a valid label must be an empty string or consist of at most 63 '
                 f"alphanumeric characters, "
                 "'-', '_' or '.', and must start and end with an alphanumeric character"
             )
-        changes[key] = value if found else None
+        changes[key] = value if equals else None
     return words[:first], changes
 
 
-def _a(noun: str) -> str:
+def _with_article(noun: str) -> str:
     return f"an {noun}" if noun[0] in "aeiou" else f"a {noun}"
 
 
@@ -105,13 +105,13 @@ def _command(kind: MetadataField) -> Any:
                     click.echo(f"{key}={value}")
 
         async def change(client: AsyncClient, target: Target, document: Document, before: dict[str, str]) -> Document:
-            clashes = [
+            conflicts = [
                 f"'{key}' already has a value ({before[key]})" + ", and --overwrite is false" * (kind is LABELS)
                 for key, value in changes.items()
                 if value is not None and key in before and before[key] != value
             ]
-            if clashes and not overwrite:
-                raise click.ClickException(kind.clash(clashes))
+            if conflicts and not overwrite:
+                raise click.ClickException(kind.conflict_message(conflicts))
             for key, value in changes.items():
                 if value is None and key not in before and kind is LABELS:
                     click.echo(f'label "{key}" not found.')
@@ -122,17 +122,17 @@ def _command(kind: MetadataField) -> Any:
             if how.dry_run == "client":
                 document = {**document, "metadata": {**document["metadata"], kind.field: merged}}
             elif merged != before or resource_version:
-                place = document["metadata"].get("namespace", "")
-                request = client.patch_request(target.key, target.names[0], {"metadata": metadata}, place)
+                namespace = document["metadata"].get("namespace", "")
+                request = client.patch_request(target.key, target.names[0], {"metadata": metadata}, namespace)
                 request.options.CopyFrom(how.options(client))
                 document = await send_write(session, client, "Patch", request)
             if not listing:
-                how.print_result(document, kind.done(before, merged))
+                how.print_result(document, kind.outcome(before, merged))
             return document
 
         async def work(client: AsyncClient) -> int:
-            meant = await select_objects(session, client, what, options)
-            return await run_all(("", handle_object(client, *single)) for single in meant)
+            selected = await select_objects(session, client, what, options)
+            return await run_all(("", handle_object(client, *item)) for item in selected)
 
         return session.run(work)
 

@@ -27,9 +27,9 @@ from steersman_common.changes import LAST_APPLIED
 
 
 def _applied(document: Document) -> Document | None:
-    """What an object's annotation holds, if it has one."""
-    note = (document["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-    return json.loads(note) if note else None
+    """Parse an object's last-applied annotation, if it has one."""
+    annotation = (document["metadata"].get("annotations") or {}).get(LAST_APPLIED)
+    return json.loads(annotation) if annotation else None
 
 
 async def _write_annotation(
@@ -93,10 +93,10 @@ def set_last_applied(
         how.print_result(await _write_annotation(session, client, how, target, namespace, manifest), "configured")
 
     async def work(client: AsyncClient) -> int:
-        found = read_manifests(files, recursive=recursive)
-        chosen = await targets_of(session, client, found)
+        manifests = read_manifests(files, recursive=recursive)
+        selected = await targets_of(session, client, manifests)
         return await run_all(
-            ("", change(client, *place, manifest.document)) for place, manifest in zip(chosen, found, strict=True)
+            ("", change(client, *item, manifest.document)) for item, manifest in zip(selected, manifests, strict=True)
         )
 
     return session.run(work)
@@ -127,7 +127,9 @@ def edit_last_applied(session: Session, what: tuple[str, ...], how: WriteOptions
             print_line(CANCELLED)
             return
         (manifest,) = parse_manifests(label_of(document["apiVersion"], document["kind"], name), changed)
-        chosen = Target(target.info, (name,))
-        how.print_result(await _write_annotation(session, client, how, chosen, namespace, manifest.document), "edited")
+        named_target = Target(target.info, (name,))
+        how.print_result(
+            await _write_annotation(session, client, how, named_target, namespace, manifest.document), "edited"
+        )
 
     session.run(work)

@@ -12,15 +12,15 @@ from steersman_cli.framework.manifests import files_option, read_manifests, recu
 from steersman_cli.framework.options import F
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
 
-# What `selection_options` are handed on as.
+# The parameter names of `selection_options`.
 SELECTION_PARAMETERS = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
-Chosen = list[tuple[Target, str]]  # each with one name, and its namespace
+Chosen = list[tuple[Target, str]]  # targets with exactly one name, each with its namespace
 
 all_option = click.option("--all", "everything", is_flag=True, help="Select all objects of the type in the namespace.")
 
 
 def selection_options(function: F) -> F:
-    """The options by which objects are chosen; a command hands them to `select_objects` as one mapping."""
+    """Add the options that select objects. A command passes their values to `select_objects` as one mapping."""
     for option in (all_option, all_namespaces_option, fields_option, selector_option, recursive_option, files_option):
         function = option(function)
     return function
@@ -29,29 +29,29 @@ def selection_options(function: F) -> F:
 async def select_objects(
     session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any], *, unnamed: bool = False
 ) -> Chosen:
-    """The objects that `what` and the options of `selection_options` mean; a type alone means all of it where `unnamed` are.
+    """Resolve the arguments and `selection_options` to objects. With `unnamed`, a bare type selects all its objects.
 
     Raises:
-        click.ClickException: nothing chooses among them, or names and something else do.
+        click.ClickException: a type has no names, selector or --all, or names are combined with a selector or --all.
     """
     if options["files"]:
         return await targets_of(session, client, read_manifests(options["files"], recursive=options["recursive"]))
     labels, fields, everywhere = options["selector"], options["field_selector"], options["all_namespaces"]
-    several = labels or fields or options["everything"]
-    found: Chosen = []
+    has_selector = labels or fields or options["everything"]
+    selected: Chosen = []
     for target in await targets(session, client, what):
         if target.names:
-            if several:
+            if has_selector:
                 raise click.ClickException("name cannot be provided when a selector is specified")
-            place = namespace_for(target.info, session)
-            found += [(Target(target.info, (name,)), place) for name in target.names]
+            namespace = namespace_for(target.info, session)
+            selected += [(Target(target.info, (name,)), namespace) for name in target.names]
             continue
-        if not several and not unnamed:
+        if not has_selector and not unnamed:
             raise click.ClickException("resource(s) were provided, but no name was specified")
         listed = await client.list(
             target.key, namespace_for(target.info, session, everywhere=everywhere), labels=labels, fields=fields
         )
         for document in listed.items:
             metadata = document["metadata"]
-            found.append((Target(target.info, (metadata["name"],)), metadata.get("namespace", "")))
-    return found
+            selected.append((Target(target.info, (metadata["name"],)), metadata.get("namespace", "")))
+    return selected

@@ -1,7 +1,7 @@
 """`set`: change one setting of stored objects, mostly of a workload's containers.
 
-A command changes a copy of the object, and the create_merge_patch is sent as a patch of the state that was read: when somebody
-else wrote meanwhile, the object is read and changed again.
+Each command changes a copy of the object, and sends the difference as a merge patch with the resource version that it
+read. After a conflict, it reads and changes the object again.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ from steersman_cli.framework.session import Session, Target
 
 Change = Callable[[AsyncClient, Document], Awaitable[None]]
 
-_NO_VARIABLE: Final = re.compile(r"[^A-Za-z0-9_]")
+_INVALID_VARIABLE_CHARACTER: Final = re.compile(r"[^A-Za-z0-9_]")
 
 
 def pod_spec(document: Document) -> Document:
-    """Where an object says what its pods are. Raises click.ClickException: nowhere."""
+    """Return the spec of a pod, or of a workload's pod template. Raises click.ClickException for other kinds."""
     spec: Document = document.get("spec") or {}
     if document["kind"] == "Pod":
         return spec
@@ -44,19 +44,19 @@ def pod_spec(document: Document) -> Document:
         raise click.ClickException(
             f"{document['kind'].lower()}s/{document['metadata']['name']} the object is not a pod or does not have a pod template"
         )
-    found: Document = spec["template"]["spec"]
-    return found
+    template_spec: Document = spec["template"]["spec"]
+    return template_spec
 
 
-def containers(document: Document, wanted: str = "*") -> list[Document]:
-    """The containers whose names a pattern matches; those that only prepare the pod come last."""
+def containers(document: Document, pattern: str = "*") -> list[Document]:
+    """Return the containers whose names match a glob pattern. Init containers come last."""
     spec = pod_spec(document)
-    found = [*spec["containers"], *spec.get("initContainers", ())]
-    return [container for container in found if fnmatchcase(container["name"], wanted)]
+    candidates = [*spec["containers"], *spec.get("initContainers", ())]
+    return [container for container in candidates if fnmatchcase(container["name"], pattern)]
 
 
 def _split(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """The selected objects, and the changes: KEY=VALUE, KEY- or, for standard input, -."""
+    """Split arguments into object names and changes: KEY=VALUE, KEY-, or - for standard input."""
     first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
     return words[:first], words[first:]
 
@@ -67,9 +67,9 @@ def _run(
     options: dict[str, Any],
     how: WriteOptions | None,
     change: Change,
-    done: str,
+    outcome: str,
 ) -> int:
-    """Change every selected object; one that would not change is left alone. Without `how` they are only read."""
+    """Apply `change` to every selected object, and patch the objects that differ. If `how` is None, write nothing."""
 
     async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         while True:
@@ -81,24 +81,24 @@ def _run(
             if how is None or not patch:
                 return
             if how.dry_run == "client":
-                how.print_result(after, done)
+                how.print_result(after, outcome)
                 return
             patch.setdefault("metadata", {})["resourceVersion"] = before["metadata"]["resourceVersion"]
             request = client.patch_request(target.key, name, patch, namespace)
             request.options.CopyFrom(how.options(client))
             try:
-                how.print_result(await send_write(session, client, "Patch", request), done)
+                how.print_result(await send_write(session, client, "Patch", request), outcome)
             except ApiError as error:
                 if error.reason != "Conflict":
                     raise click.ClickException(
-                        f"failed to patch {done.removesuffix(' updated')}: {error.message}"
+                        f"failed to patch {outcome.removesuffix(' updated')}: {error.message}"
                     ) from error
             else:
                 return
 
     async def work(client: AsyncClient) -> int:
-        meant = await select_objects(session, client, what, options)
-        return await run_all(("", handle_object(client, *single)) for single in meant)
+        selected = await select_objects(session, client, what, options)
+        return await run_all(("", handle_object(client, *item)) for item in selected)
 
     return session.run(work)
 
@@ -133,12 +133,12 @@ def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **opti
         raise click.ClickException("at least one image update is required")
 
     async def change(_client: AsyncClient, document: Document) -> None:
-        for name, wanted in (word.split("=", 1) for word in changes):
-            found = containers(document, name if name == "*" else re.sub(r"([*?[])", r"[\1]", name))
-            if not found:
+        for name, new_image in (word.split("=", 1) for word in changes):
+            matching = containers(document, name if name == "*" else re.sub(r"([*?[])", r"[\1]", name))
+            if not matching:
                 raise click.ClickException(f'unable to find container named "{name}"')
-            for container in found:
-                container["image"] = wanted
+            for container in matching:
+                container["image"] = new_image
 
     return _run(session, what, options, how, change, "image updated")
 
@@ -191,10 +191,10 @@ def resources(
         raise click.ClickException(str(error)) from error
 
     async def change(_client: AsyncClient, document: Document) -> None:
-        found = containers(document, pattern)
-        if not found:
+        matching = containers(document, pattern)
+        if not matching:
             raise click.ClickException(f"unable to find container named {pattern}")
-        for container in found:
+        for container in matching:
             for field, values in amounts.items():
                 if values:
                     container.setdefault("resources", {}).setdefault(field, {}).update(values)
@@ -278,8 +278,8 @@ def subject(
     async def change(_client: AsyncClient, document: Document) -> None:
         if document["kind"] not in ("RoleBinding", "ClusterRoleBinding"):
             raise click.ClickException("setting subjects is only supported for RoleBinding/ClusterRoleBinding")
-        present = document.setdefault("subjects", [])
-        present += [one for one in added if one not in present]
+        existing = document.setdefault("subjects", [])
+        existing += [entry for entry in added if entry not in existing]
 
     return _run(session, words, options, how, change, "subjects updated")
 
@@ -348,34 +348,34 @@ def env(
 
     async def change(client: AsyncClient, document: Document) -> None:
         added = [*variables, *(await _variables_from(session, client, source, keys, prefix) if source else ())]
-        found = containers(document, pattern)
-        if not found:
+        matching = containers(document, pattern)
+        if not matching:
             name = f"{document['kind']}/{document['metadata']['name']}"
             click.echo(f'Warning: {name} does not have any containers matching "{pattern}"', err=True)
-        for container in found:
-            present = {variable["name"]: variable for variable in container.get("env", ())}
+        for container in matching:
+            existing = {variable["name"]: variable for variable in container.get("env", ())}
             for variable in added:
-                old = present.get(variable["name"], variable)
+                old = existing.get(variable["name"], variable)
                 if not overwrite and old != variable:
                     raise click.ClickException(
                         f"{document['kind'].lower()}s/{document['metadata']['name']} '{variable['name']}' already has a value "
                         f"({old.get('value', '')}), and --overwrite is false"
                     )
-                present[variable["name"]] = variable
-            if kept := [variable for name, variable in present.items() if name not in removed]:
-                container["env"] = kept
+                existing[variable["name"]] = variable
+            if remaining := [variable for name, variable in existing.items() if name not in removed]:
+                container["env"] = remaining
             else:
                 container.pop("env", None)
             if listing:
                 click.echo(f"# {document['kind']} {document['metadata']['name']}, container {container['name']}")
-                for variable in kept:
+                for variable in remaining:
                     print_line(await _variable_line(session, client, variable, resolve=resolve))
 
     return _run(session, what, options, None if listing else how, change, "env updated")
 
 
 async def _data(session: Session, client: AsyncClient, kind: str, name: str) -> dict[str, str]:
-    """What a ConfigMap or Secret holds, as text."""
+    """Read the data of a ConfigMap or Secret as text."""
     document = await client.get(kind, name, session.namespace, timeout=session.timeout)
     data = document.get("data") or {}
     if document["kind"] != "Secret":
@@ -388,24 +388,24 @@ async def _data(session: Session, client: AsyncClient, kind: str, name: str) -> 
 async def _variables_from(
     session: Session, client: AsyncClient, source: str, keys: Iterable[str], prefix: str
 ) -> list[Document]:
-    """A variable for each key of a ConfigMap or Secret, which it goes on to refer to."""
+    """Build a `valueFrom` variable for each key of a ConfigMap or Secret."""
     plural, slash, name = source.partition("/")
     info = await session.kind(client, plural)
     if not slash or info.kind not in ("ConfigMap", "Secret"):
         raise click.ClickException(
             f"unsupported resource specified in --from: {source}: use configmap/NAME or secret/NAME"
         )
-    wanted = set(keys)
-    found = []
+    selected_keys = set(keys)
+    variables = []
     for key in sorted(await _data(session, client, info.plural, name)):
-        if wanted and key not in wanted:
+        if selected_keys and key not in selected_keys:
             continue
-        variable = _NO_VARIABLE.sub("_", key).upper()
+        variable = _INVALID_VARIABLE_CHARACTER.sub("_", key).upper()
         if variable != key:
             click.echo(f"Warning: key {key} transferred to {variable}", err=True)
         reference = "configMapKeyRef" if info.kind == "ConfigMap" else "secretKeyRef"
-        found.append({"name": prefix + variable, "valueFrom": {reference: {"key": key, "name": name}}})
-    return found
+        variables.append({"name": prefix + variable, "valueFrom": {reference: {"key": key, "name": name}}})
+    return variables
 
 
 async def _variable_line(session: Session, client: AsyncClient, variable: Document, *, resolve: bool) -> str:

@@ -13,20 +13,20 @@ from steersman_cli.framework.manifests import files_option, read_manifests, recu
 from steersman_cli.framework.session import Session, Target, targets
 
 API_VERSION, KIND = "autoscaling/v2", "HorizontalPodAutoscaler"
-UNITS: Final = {"cpu": "m", "memory": "Mi"}  # of a number without one
+DEFAULT_UNITS: Final = {"cpu": "m", "memory": "Mi"}
 Document = dict[str, Any]
 
 
 def metric_of(resource: str, text: str) -> Document:
-    """What `--cpu` or `--memory` says: "70%" is a share of the requests, "500m" or "200Mi" an amount for each pod.
+    """Parse `--cpu` or `--memory`: "70%" is a share of the request, and "500m" or "200Mi" is an average per pod.
 
     Raises:
-        click.BadParameter: it says neither.
+        click.BadParameter: the text is neither a percentage nor a quantity.
     """
-    share, unit = text.strip().removesuffix("%"), UNITS[resource]
+    percent, unit = text.strip().removesuffix("%"), DEFAULT_UNITS[resource]
     target: Document
-    if text.strip().endswith("%") and share.isdecimal():
-        target = {"type": "Utilization", "averageUtilization": int(share)}
+    if text.strip().endswith("%") and percent.isdecimal():
+        target = {"type": "Utilization", "averageUtilization": int(percent)}
     else:
         try:
             amount = quantity.canonical(f"{text}{unit}" if text.replace(".", "", 1).isdecimal() else text)
@@ -76,11 +76,11 @@ def autoscale(
         raise click.UsageError("--cpu-percent and --cpu cannot be used together: use only --cpu")
     if bool(what) == bool(files):
         raise click.UsageError("specify either a workload, such as `deploy/web`, or a manifest with -f")
-    aims = {"cpu": f"{cpu_percent}%" if cpu_percent > 0 else cpu, "memory": memory}
+    usage_targets = {"cpu": f"{cpu_percent}%" if cpu_percent > 0 else cpu, "memory": memory}
     spec: Document = {"maxReplicas": high}
     if low > 0:
         spec["minReplicas"] = low
-    if metrics := [metric_of(resource, text) for resource, text in aims.items() if text is not None]:
+    if metrics := [metric_of(resource, text) for resource, text in usage_targets.items() if text is not None]:
         spec["metrics"] = metrics
 
     async def work(client: AsyncClient) -> None:
@@ -100,16 +100,16 @@ def autoscale(
 async def _workloads(
     session: Session, client: AsyncClient, what: tuple[str, ...], files: tuple[str, ...], *, recursive: bool
 ) -> list[tuple[Target, str]]:
-    """The workload to scale: it must exist, and be of a scalable kind."""
+    """Return the workloads to autoscale. Each must exist and have a scale subresource."""
     if files:
-        chosen = await targets_of(session, client, read_manifests(files, recursive=recursive))
-        found = [(target, target.names[0]) for target, _ in chosen]
+        selected = await targets_of(session, client, read_manifests(files, recursive=recursive))
+        workloads = [(target, target.names[0]) for target, _ in selected]
     else:
-        found = [(target, name) for target in await targets(session, client, what) for name in target.names]
-    if not found:
+        workloads = [(target, name) for target in await targets(session, client, what) for name in target.names]
+    if not workloads:
         raise click.UsageError("specify the workload to scale, such as `deploy/web`")
-    for target, name in found:
+    for target, name in workloads:
         if "scale" not in target.info.subresources:
             raise click.ClickException(f"cannot autoscale a {target.info.kind}: it has no scale subresource")
         await client.get(target.key, name, session.namespace)
-    return found
+    return workloads

@@ -17,7 +17,7 @@ from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target, namespace_for, targets
 
 KINDS: Final = ("Deployment", "Pod", "ReplicaSet", "ReplicationController", "Service")
-NAME_LENGTH: Final = 63  # of a Service, which is a part of a host's name
+MAX_NAME_LENGTH: Final = 63  # a Service's name is a DNS label
 
 
 def service_of(
@@ -30,38 +30,39 @@ def service_of(
     labels: dict[str, str] | None = None,
     **spec: Any,
 ) -> Document:
-    """A Service with ports (number, protocol), each leading to the same number or to `target`. Raises
-    click.ClickException.
+    """Build a Service from (number, protocol) pairs. Raises click.ClickException.
+
+    The target port is `target`, or else the port's own number.
     """
-    made: list[Document] = [
+    service_ports: list[Document] = [
         {
             "port": number,
-            "protocol": protocol or its_own or "TCP",
+            "protocol": protocol or port_protocol or "TCP",
             "targetPort": target_port(target) if target else number,
         }
-        for number, its_own in ports
+        for number, port_protocol in ports
     ]
-    if len(made) > 1:
-        made = [{"name": f"port-{i}", **port} for i, port in enumerate(made, start=1)]
+    if len(service_ports) > 1:
+        service_ports = [{"name": f"port-{i}", **port} for i, port in enumerate(service_ports, start=1)]
     return {
         "apiVersion": "v1",
         "kind": "Service",
         "metadata": meta(name, **({"labels": labels} if labels else {})),
-        "spec": {"ports": made, "selector": selector, **{key: value for key, value in spec.items() if value}},
+        "spec": {"ports": service_ports, "selector": selector, **{key: value for key, value in spec.items() if value}},
         "status": {"loadBalancer": {}},
     }
 
 
 def selector_of(document: Document) -> dict[str, str]:
-    """The labels by which an object's pods are found. Raises click.ClickException."""
+    """Return the labels that select an object's pods. Raises click.ClickException."""
     kind, spec = document["kind"], document.get("spec") or {}
     if kind not in KINDS:
         raise click.ClickException(f"cannot expose a {kind}")
     if kind == "Pod":
-        found = document["metadata"].get("labels")
-        if not found:
+        labels = document["metadata"].get("labels")
+        if not labels:
             raise click.ClickException("the pod has no labels and cannot be exposed")
-        return dict(found)
+        return dict(labels)
     selector = spec.get("selector") or {}
     if kind in ("Deployment", "ReplicaSet"):
         if selector.get("matchExpressions"):
@@ -75,7 +76,7 @@ def selector_of(document: Document) -> dict[str, str]:
 
 
 def ports_of(document: Document) -> list[tuple[int, str]]:
-    """The ports, with their protocols, that an object has."""
+    """Return an object's ports as (number, protocol) pairs."""
     spec = document.get("spec") or {}
     if document["kind"] == "Service":
         return [(port["port"], port.get("protocol", "")) for port in spec.get("ports") or ()]
@@ -137,20 +138,22 @@ def expose(
 
     async def work(client: AsyncClient) -> None:
         if files:
-            chosen = await targets_of(session, client, read_manifests(files, recursive=options["recursive"]))
+            selected = await targets_of(session, client, read_manifests(files, recursive=options["recursive"]))
         else:
-            chosen = [(target, namespace_for(target.info, session)) for target in await targets(session, client, what)]
-        for target, namespace in chosen:
+            selected = [
+                (target, namespace_for(target.info, session)) for target in await targets(session, client, what)
+            ]
+        for target, namespace in selected:
             if not target.names:
                 raise click.ClickException("resource(s) were provided, but no name was specified")
             for name in target.names:
                 document = await client.get(target.key, name, namespace, timeout=session.timeout)
-                await how.create(session, client, _exposed(session, target, document, options), "exposed")
+                await how.create(session, client, _service_for(session, target, document, options), "exposed")
 
     session.run(work)
 
 
-def _exposed(session: Session, target: Target, document: Document, options: dict[str, Any]) -> Document:
+def _service_for(session: Session, target: Target, document: Document, options: dict[str, Any]) -> Document:
     if target.info.kind not in KINDS:
         raise click.ClickException(f"cannot expose a {target.info.kind}")
     selector = parse_pairs(options["selector"]) if options["selector"] else selector_of(document)
@@ -162,8 +165,8 @@ def _exposed(session: Session, target: Target, document: Document, options: dict
         ) from None
     if not ports and options["cluster_ip"] != "None":
         raise click.UsageError("couldn't find port via --port flag or introspection")
-    made = service_of(
-        options["name"] or document["metadata"]["name"][:NAME_LENGTH],
+    service = service_of(
+        options["name"] or document["metadata"]["name"][:MAX_NAME_LENGTH],
         ports,
         selector,
         protocol=options["protocol"],
@@ -176,5 +179,5 @@ def _exposed(session: Session, target: Target, document: Document, options: dict
         sessionAffinity=options["session_affinity"],
     )
     if session.explicit_namespace:
-        made["metadata"]["namespace"] = session.namespace
-    return overridden(made, options["overrides"])
+        service["metadata"]["namespace"] = session.namespace
+    return overridden(service, options["overrides"])

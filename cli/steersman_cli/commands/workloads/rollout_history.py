@@ -1,6 +1,6 @@
 """Lists the revisions of a workload, and rolls back to one of them.
 
-A Deployment's are in its ReplicaSets, those of StatefulSets and DaemonSets in ControllerRevisions.
+Deployments store revisions in ReplicaSets. StatefulSets and DaemonSets store them in ControllerRevisions.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from steersman_cli.framework.session import program
 from steersman_common.changes import LAST_APPLIED
 
 HASH_LABEL: Final = "pod-template-hash"
-# Annotations that say something of a Deployment itself; all others belong to a revision, and come back with it.
+# These annotations describe the Deployment itself. All others belong to a revision, and a rollback restores them.
 DEPLOYMENT_ANNOTATIONS: Final = (
     LAST_APPLIED,
     REVISION,
@@ -30,7 +30,7 @@ DEPLOYMENT_ANNOTATIONS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Revision:
-    """A pod template, and the annotations that were noted with it."""
+    """A pod template, and the annotations that were recorded with it."""
 
     template: Document
     annotations: dict[str, str]
@@ -40,7 +40,7 @@ async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revisi
     """A workload's revisions by their numbers."""
     labels = str(selectors.from_label_selector(workload.spec.selector))
     kind = "ReplicaSet" if isinstance(workload, Deployment) else "ControllerRevision"
-    found = {}
+    by_number = {}
     for document in await client.list(f"apps/v1/{kind}", workload.namespace, labels=labels):
         meta = document["metadata"]
         annotations = meta.get("annotations") or {}
@@ -52,32 +52,32 @@ async def revisions(client: AsyncClient, workload: Workload) -> dict[int, Revisi
             number, template = str(document["revision"]), dict(document["data"]["spec"]["template"])
             template.pop("$patch", None)
         if number.isdigit():
-            found[int(number)] = Revision(template, annotations)
-    return dict(sorted(found.items()))
+            by_number[int(number)] = Revision(template, annotations)
+    return dict(sorted(by_number.items()))
 
 
-def current_revision(workload: Workload, known: dict[int, Revision]) -> int:
-    """The number of the revision that a workload has; 0 when it is not known yet."""
+def current_revision(workload: Workload, history: dict[int, Revision]) -> int:
+    """Return a workload's current revision number, or 0 if it has none yet."""
     if isinstance(workload, Deployment):
         return int(workload.metadata.annotations.get(REVISION, "0") or 0)
-    return max(known, default=0)
+    return max(history, default=0)
 
 
 async def roll_back(client: AsyncClient, workload: Workload, to_revision: int) -> str:
-    """Give a workload an earlier template, 0: the one before; return the message to print.
+    """Restore a revision's template, and return the message to print. Revision 0 means the previous revision.
 
     Raises:
-        click.ClickException: there is no such revision, or the Deployment is paused.
+        click.ClickException: the revision does not exist, or the Deployment is paused.
     """
-    known = await revisions(client, workload)
-    current = current_revision(workload, known)
-    number = to_revision or max((one for one in known if one != current), default=0)
+    history = await revisions(client, workload)
+    current = current_revision(workload, history)
+    number = to_revision or max((candidate for candidate in history if candidate != current), default=0)
     if isinstance(workload, Deployment) and workload.spec.paused:
         resume = f"{program()} rollout resume deployment/{workload.name}"
         raise click.ClickException(
             f"you cannot rollback a paused deployment; resume it first with '{resume}' and try again"
         )
-    if number not in known:
+    if number not in history:
         if to_revision:
             raise click.ClickException(f"unable to find specified revision {to_revision} in history")
         if isinstance(workload, Deployment):
@@ -85,7 +85,7 @@ async def roll_back(client: AsyncClient, workload: Workload, to_revision: int) -
         raise click.ClickException("no last revision to roll back to")
     if number == current:
         return f"skipped rollback (current template already matches revision {number})"
-    patch = _patch(workload, known[number])
+    patch = _patch(workload, history[number])
     await client.patch(type(workload), workload.name, patch, workload.namespace, format="json")
     return "rolled back"
 

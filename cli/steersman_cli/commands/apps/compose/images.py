@@ -46,7 +46,7 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
       steer compose build web
     """
     selected = invocation.select(services)
-    flags = {key: True for key, given in (("no_cache", no_cache), ("pull", pull_bases)) if given}
+    flags = {key: True for key, enabled in (("no_cache", no_cache), ("pull", pull_bases)) if enabled}
     for name in selected:
         if section := invocation.project.services[name].get("build"):
             invocation.project = invocation.project.with_service(name, build=section | flags)
@@ -56,13 +56,13 @@ def build(invocation: Invocation, services: tuple[str, ...], no_cache: bool, pul
 def pull_services(invocation: Invocation, services: Sequence[str]) -> list[str]:
     """Copy the images of these services into the cluster, except those that are built here. Returns their names."""
     images: dict[str, list[Platform]] = {}
-    of_nodes = node_platforms(invocation.session)
+    default_platforms = node_platforms(invocation.session)
     for name in services:
         service = invocation.project.services[name]
         if "build" in service or service.get("pull_policy") == "never":
             say(f"service/{name} skipped: its image is {'built here' if 'build' in service else 'never pulled'}")
         else:
-            platforms = [Platform.parse(service["platform"])] if service.get("platform") else of_nodes
+            platforms = [Platform.parse(service["platform"])] if service.get("platform") else default_platforms
             images[service["image"]] = list(dict.fromkeys((*images.get(service["image"], ()), *platforms)))
     with copy_errors(), ClusterRegistry.of(invocation.cluster) as registry:
         for image, platforms in images.items():

@@ -24,7 +24,9 @@ async def stop_services(
     """Stop services, and warn about what Docker would have kept. Returns the services that exist."""
     stopped = await invocation.remover(client).stop(names, invocation.project, timeout)
     if deleted := [
-        name for name, service in sorted(stopped.items()) if not all(own.pod.finished for own in service.containers)
+        name
+        for name, service in sorted(stopped.items())
+        if not all(container.pod.finished for container in service.containers)
     ]:
         print_warnings(
             [
@@ -77,11 +79,11 @@ def down(
         remover = invocation.remover(client)
         existing = (await remover.services()).keys()
         names = selected | (existing - project.all_services.keys() if remove_orphans else set())
-        if not services and (kept := sorted(existing - names)):
+        if not services and (remaining := sorted(existing - names)):
             hint = (
                 "add --profile '*' for other profiles, and --remove-orphans for services that are no longer in the file"
             )
-            print_warnings([f"{', '.join(kept)} not removed: {hint}"])
+            print_warnings([f"{', '.join(remaining)} not removed: {hint}"])
         return await remover.down(names, project, volumes=volumes, whole=not services, grace=timeout)
 
     if not invocation.run(work):

@@ -27,7 +27,7 @@ from steersman_cli.commands.objects.descriptions.workloads import (
 from steersman_cli.formats import fullness
 from steersman_cli.framework.output import aligned
 
-WORKLOADS: Final = {  # that keep pods themselves
+WORKLOADS: Final = {  # the kinds that own their pods directly
     "DaemonSet": describe_daemon_set,
     "ReplicaSet": describe_replica_set,
     "ReplicationController": describe_replica_set,
@@ -117,28 +117,28 @@ def _tree(page: Page, value: Any, level: int) -> None:
 
 
 def _event_order(event: Document) -> tuple[str, int]:
-    """The order of events: times have whole seconds; within a second, the order of writing decides."""
-    written = event["metadata"].get("resourceVersion") or "0"
-    return event.get("lastTimestamp") or event.get("eventTime") or "", int(written) if written.isdigit() else 0
+    """Sort events by time. Timestamps have whole seconds, so the resource version breaks ties."""
+    version = event["metadata"].get("resourceVersion") or "0"
+    return event.get("lastTimestamp") or event.get("eventTime") or "", int(version) if version.isdigit() else 0
 
 
 async def _events(client: AsyncClient, page: Page, document: Document, now: dt.datetime) -> None:
     meta = document["metadata"]
     fields = f"involvedObject.kind={document['kind']},involvedObject.name={meta['name']}"
     try:
-        found = list((await client.list("v1/Event", meta.get("namespace", ""), fields=fields)).items)
+        candidates = list((await client.list("v1/Event", meta.get("namespace", ""), fields=fields)).items)
     except ApiError as error:
         page.put("Events", f"<cannot be read: {error}>")
         return
-    # Events of nodes have their name for a uid, as the kubelet writes them.
-    own = (None, "", meta.get("uid"), meta["name"])
-    mine = [event for event in found if event["involvedObject"].get("uid") in own]
-    if not mine:
+    # As with the kubelet, a node's events have the node's name as their UID.
+    uids = (None, "", meta.get("uid"), meta["name"])
+    events = [event for event in candidates if event["involvedObject"].get("uid") in uids]
+    if not events:
         page.put("Events", "<none>")
         return
     page.text("Events:")
     rows = [["Type", "Reason", "Age", "From", "Message"], ["----", "------", "----", "----", "-------"]]
-    for event in sorted(mine, key=_event_order):
+    for event in sorted(events, key=_event_order):
         age = age_of(event.get("lastTimestamp") or event.get("eventTime"), now)
         if (event.get("count") or 1) > 1:
             age = f"{age} (x{event['count']} over {age_of(event.get('firstTimestamp'), now)})"
@@ -149,7 +149,7 @@ async def _events(client: AsyncClient, page: Page, document: Document, now: dt.d
 
 
 async def description(client: AsyncClient, document: Document) -> str:
-    """The description of one object. Raises ApiError when what belongs to it cannot be read."""
+    """Describe one object. Raises ApiError if its related objects cannot be read."""
     now = SystemClock().now()
     page = Page()
     meta = document["metadata"]

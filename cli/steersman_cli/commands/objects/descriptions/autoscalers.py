@@ -28,34 +28,34 @@ def describe_autoscaler(page: Page, document: Document) -> None:
         ):
             if rules:
                 _scaling_rules(page, title, rules)
-    now, wanted = status.get("currentReplicas", 0), status.get("desiredReplicas", 0)
-    page.put(f"{target['kind']} pods", f"{now} current / {wanted} desired")
+    current, desired = status.get("currentReplicas", 0), status.get("desiredReplicas", 0)
+    page.put(f"{target['kind']} pods", f"{current} current / {desired} desired")
     condition_lines(page, document, ("type", "status", "reason", "message"))
 
 
 def _metric(metric: Document, measured: Document) -> tuple[str, str]:
-    """What a metric measures, and its value beside its target."""
+    """Return a metric's title, and its value as `current / target`."""
     source = metric[metric["type"][0].lower() + metric["type"][1:]]
     current = measured.get(metric["type"][0].lower() + metric["type"][1:], {}).get("current", {})
     target = source["target"]
-    share = target.get("averageUtilization")
+    utilization = target.get("averageUtilization")
     match metric["type"]:
         case "Resource" | "ContainerResource":
-            where = f' of container "{source["container"]}"' if "container" in source else ""
-            what = f"resource {source['name']}{where} on pods"
-            if share is not None:
+            container_text = f' of container "{source["container"]}"' if "container" in source else ""
+            title = f"resource {source['name']}{container_text} on pods"
+            if utilization is not None:
                 used = current.get("averageUtilization")
                 usage = "<unknown>" if used is None else f"{used}% ({current.get('averageValue')})"
-                return f"{what}  (as a percentage of request)", f"{usage} / {share}%"
+                return f"{title}  (as a percentage of request)", f"{usage} / {utilization}%"
         case "Pods":
-            what = f'"{source["metric"]["name"]}" on pods'
+            title = f'"{source["metric"]["name"]}" on pods'
         case kind:
-            of = source.get("describedObject")
-            place = f" on {of['kind']}/{of['name']}" if kind == "Object" and of else ""
+            described = source.get("describedObject")
+            object_text = f" on {described['kind']}/{described['name']}" if kind == "Object" and described else ""
             average = "average " if "averageValue" in target else ""
-            what = f'"{source["metric"]["name"]}"{place} (target {average}value)'
+            title = f'"{source["metric"]["name"]}"{object_text} (target {average}value)'
     key = "averageValue" if "averageValue" in target else "value"
-    return what, f"{current.get(key, '<unknown>')} / {target[key]}"
+    return title, f"{current.get(key, '<unknown>')} / {target[key]}"
 
 
 def _scaling_rules(page: Page, title: str, rules: Document) -> None:

@@ -19,11 +19,11 @@ from steersman_cli.commands.objects.descriptions.pods import template_lines, tol
 
 
 def template_text(template: Document, annotations: dict[str, str]) -> str:
-    """A pod template as `describe` shows it, with more annotations."""
+    """Render a pod template as `describe` does, with `annotations` added to its own."""
     page = Page()
     metadata = template.get("metadata") or {}
-    noted = {**(metadata.get("annotations") or {}), **annotations}
-    template_lines(page, {**template, "metadata": {**metadata, "annotations": noted}})
+    merged = {**(metadata.get("annotations") or {}), **annotations}
+    template_lines(page, {**template, "metadata": {**metadata, "annotations": merged}})
     page.put("Node-Selectors", pairs(template["spec"].get("nodeSelector")), level=1)
     page.put(
         "Tolerations", [toleration_text(t) for t in template["spec"].get("tolerations", ())] or ["<none>"], level=1
@@ -105,12 +105,12 @@ def describe_stateful_set(page: Page, document: Document, pods: list[Document]) 
         return
     page.text("Volume Claims:")
     for claim in claims:
-        wanted = claim["spec"]
+        claim_spec = claim["spec"]
         page.put("Name", claim["metadata"]["name"], level=1)
-        page.put("StorageClass", wanted.get("storageClassName", ""), level=1)
+        page.put("StorageClass", claim_spec.get("storageClassName", ""), level=1)
         label_lines(page, claim, level=1)
-        page.put("Capacity", wanted.get("resources", {}).get("requests", {}).get("storage", "<default>"), level=1)
-        page.put("Access Modes", f"[{' '.join(wanted.get('accessModes', ()))}]", level=1)
+        page.put("Capacity", claim_spec.get("resources", {}).get("requests", {}).get("storage", "<default>"), level=1)
+        page.put("Access Modes", f"[{' '.join(claim_spec.get('accessModes', ()))}]", level=1)
 
 
 def describe_daemon_set(page: Page, document: Document, pods: list[Document]) -> None:

@@ -1,8 +1,8 @@
 """Objects generated from command-line arguments: the subcommands of `steer create`.
 
-A generator is a function from a name and options to a document, the same that kubectl makes of the same arguments, down
-to the fields that it leaves empty. `generator` makes a command of it. Where the cluster must be asked first, the
-function returns another one that does (`Ask`).
+A generator is a function that builds a manifest from a name and options. The manifest matches kubectl's for the same
+arguments, including its empty fields. `generator` turns the function into a command. A generator that needs data from
+the cluster returns an async function (`Ask`) that builds the manifest.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ Ask = Callable[[Session, AsyncClient], Awaitable[Document]]
 def generator(
     name: str, *, failure: str = "", command: bool = False, namespaced: bool = True
 ) -> Callable[[Callable[..., Any]], click.Command]:
-    """Make a command of a function; options that are declared below it are handed to it.
+    """Turn a generator into a command. The options declared below this decorator become its arguments.
 
     Args:
-        name: as it is called.
-        failure: printed before the server's error; without it, the error is reported as the server's.
-        command: whether words after NAME are a command, handed on as `command`.
-        namespaced: whether the object lives in a namespace.
+        name: the subcommand's name.
+        failure: a prefix for the server's error message. Without it, the ApiError is raised unchanged.
+        command: accept a container command after NAME, and pass it as `command`.
+        namespaced: whether the kind is namespaced.
     """
 
-    def decorate(make: Callable[..., Document | Ask]) -> click.Command:
+    def decorate(generate: Callable[..., Document | Ask]) -> click.Command:
         @click.argument("words", nargs=-1, metavar="NAME [-- COMMAND…]" if command else "NAME")
         @write_options("steer-create", save_config=True)
         @click.pass_obj
@@ -42,15 +42,15 @@ def generator(
                 raise click.UsageError(f"exactly one NAME is required, got {len(words)}")
             if command:
                 options["command"] = list(words[1:])
-            made = make(words[0], **options)
-            if isinstance(made, dict) and how.dry_run == "client":
-                how.print_result(how.prepared(placed(session, made)), "created")
+            generated = generate(words[0], **options)
+            if isinstance(generated, dict) and how.dry_run == "client":
+                how.print_result(how.prepared(with_namespace(session, generated)), "created")
                 return
 
             async def create(client: AsyncClient) -> None:
-                document = made if isinstance(made, dict) else await made(session, client)
+                document = generated if isinstance(generated, dict) else await generated(session, client)
                 try:
-                    await how.create(session, client, placed(session, document))
+                    await how.create(session, client, with_namespace(session, document))
                 except ApiError as error:
                     if not failure:
                         raise
@@ -58,18 +58,18 @@ def generator(
 
             session.run(create)
 
-        def placed(session: Session, document: Document) -> Document:
+        def with_namespace(session: Session, document: Document) -> Document:
             if namespaced and session.explicit_namespace:
                 document["metadata"]["namespace"] = session.namespace
             return document
 
-        own = getattr(make, "__click_params__", [])
-        run.__click_params__ += own  # type: ignore[attr-defined]  # what click's decorators leave on a function
-        return click.command(name, help=make.__doc__)(run)
+        parameters = getattr(generate, "__click_params__", [])
+        run.__click_params__ += parameters  # type: ignore[attr-defined]  # set by click's decorators
+        return click.command(name, help=generate.__doc__)(run)
 
     return decorate
 
 
-def meta(name: str, **more: Any) -> Document:
-    """An object's metadata as kubectl writes it before anybody created the object."""
-    return {"creationTimestamp": None, "name": name, **more}
+def meta(name: str, **fields: Any) -> Document:
+    """Build the metadata of a new object, with kubectl's null creation time."""
+    return {"creationTimestamp": None, "name": name, **fields}

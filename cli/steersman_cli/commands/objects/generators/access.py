@@ -36,15 +36,15 @@ VERBS: Final = frozenset(
         "*",
     ]
 )
-# Verbs that are not requests of their own, and the resources that they apply to.
-SPECIAL: Final = {
+# Verbs that exist only in authorization checks, and the resources that they apply to.
+SPECIAL_VERBS: Final = {
     "use": {("policy", "podsecuritypolicies"), ("extensions", "podsecuritypolicies")},
     "bind": {(GROUP, "roles"), (GROUP, "clusterroles")},
     "escalate": {(GROUP, "roles"), (GROUP, "clusterroles")},
     "impersonate": {("", "users"), ("", "serviceaccounts"), ("", "groups"), ("authentication.k8s.io", "userextras")},
 }
 PATH_VERBS: Final = ("get", "put", "post", "head", "options", "delete", "patch", "*")
-BOUND: Final = {"Node": "v1", "Pod": "v1", "Secret": "v1"}
+BOUND_OBJECT_KINDS: Final = {"Node": "v1", "Pod": "v1", "Secret": "v1"}
 
 _verbs_option = list_option("--verb", "verbs", text="Verbs that the rule allows, such as get,list,create.")
 _resources_option = list_option(
@@ -62,33 +62,36 @@ def _unique(values: tuple[str, ...]) -> list[str]:
 async def _rules(
     session: Session, client: AsyncClient, verbs: list[str], resources: tuple[str, ...], names: tuple[str, ...]
 ) -> list[Document]:
-    """A rule for each group of the resources, which the cluster knows by any of their names."""
+    """Build one rule for each API group. Resources may be given by any name that discovery knows."""
     groups: dict[str, list[str]] = {}
     for resource in resources:
         if resource == "*":
             groups = {"": ["*"]}
             break
         kind, slash, subresource = resource.partition("/")
-        plain, _, group = kind.partition(".")
+        plural, _, group = kind.partition(".")
         try:
             info = await session.kind(client, kind)
-            plain, group = info.plural, info.api_version.rpartition("/")[0]
+            plural, group = info.plural, info.api_version.rpartition("/")[0]
         except click.ClickException:
-            if not any((group, plain) in about for about in SPECIAL.values()):  # users and groups are not kinds
+            if not any(
+                (group, plural) in applicable for applicable in SPECIAL_VERBS.values()
+            ):  # users and groups are not kinds
                 raise
         for verb in verbs:
-            if verb in SPECIAL and (group, plain) not in SPECIAL[verb]:
-                raise click.ClickException(f"can not perform '{verb}' on '{plain}' in group '{group}'")
-        found = groups.setdefault(group, [])
-        if (name := plain + slash + subresource) not in found:
-            found.append(name)
-    more = {"resourceNames": list(names)} if names else {}
+            if verb in SPECIAL_VERBS and (group, plural) not in SPECIAL_VERBS[verb]:
+                raise click.ClickException(f"can not perform '{verb}' on '{plural}' in group '{group}'")
+        plurals = groups.setdefault(group, [])
+        if (name := plural + slash + subresource) not in plurals:
+            plurals.append(name)
+    name_filter = {"resourceNames": list(names)} if names else {}
     return [
-        {"apiGroups": [group], "resources": found, "verbs": verbs, **more} for group, found in sorted(groups.items())
+        {"apiGroups": [group], "resources": plurals, "verbs": verbs, **name_filter}
+        for group, plurals in sorted(groups.items())
     ]
 
 
-def _known(verbs: tuple[str, ...]) -> list[str]:
+def _checked_verbs(verbs: tuple[str, ...]) -> list[str]:
     for verb in verbs:
         if verb not in VERBS:
             click.echo(f"Warning: '{verb}' is not a standard resource verb", err=True)
@@ -110,10 +113,10 @@ def role(name: str, verbs: tuple[str, ...], resources: tuple[str, ...], names: t
         raise click.ClickException("at least one verb must be specified")
     if not resources:
         raise click.ClickException("at least one resource must be specified")
-    known = _known(verbs)
+    rule_verbs = _checked_verbs(verbs)
 
     async def ask(session: Session, client: AsyncClient) -> Document:
-        rules = await _rules(session, client, known, resources, names)
+        rules = await _rules(session, client, rule_verbs, resources, names)
         return {"apiVersion": f"{GROUP}/v1", "kind": "Role", "metadata": meta(name), "rules": rules}
 
     return ask
@@ -145,14 +148,14 @@ def clusterrole(
     Examples:
       steer create clusterrole reader --verb get,list --resource nodes
     """
-    made: Document = {"apiVersion": f"{GROUP}/v1", "kind": "ClusterRole", "metadata": meta(name)}
+    document: Document = {"apiVersion": f"{GROUP}/v1", "kind": "ClusterRole", "metadata": meta(name)}
     if aggregated:
         if verbs or resources or names or paths:
             raise click.ClickException(
                 "aggregation rule must be specified without nonResourceURLs, verbs, resources or resourceNames"
             )
         selector = {"matchLabels": parse_pairs(aggregated)}
-        return {**made, "aggregationRule": {"clusterRoleSelectors": [selector]}, "rules": None}
+        return {**document, "aggregationRule": {"clusterRoleSelectors": [selector]}, "rules": None}
     if not verbs:
         raise click.ClickException("at least one verb must be specified")
     if not resources and not paths:
@@ -163,11 +166,11 @@ def clusterrole(
         for verb in verbs:
             if verb not in PATH_VERBS:
                 raise click.ClickException(f"invalid verb: '{verb}' for nonResourceURL")
-    known = _known(verbs) if resources else _unique(verbs)
-    others = [{"nonResourceURLs": list(paths), "verbs": known}] if paths else []
+    rule_verbs = _checked_verbs(verbs) if resources else _unique(verbs)
+    url_rules = [{"nonResourceURLs": list(paths), "verbs": rule_verbs}] if paths else []
 
     async def ask(session: Session, client: AsyncClient) -> Document:
-        return {**made, "rules": await _rules(session, client, known, resources, names) + others}
+        return {**document, "rules": await _rules(session, client, rule_verbs, resources, names) + url_rules}
 
     return ask
 
@@ -189,24 +192,26 @@ def subjects_options(function: F) -> F:
 
 def subjects(users: tuple[str, ...], groups: tuple[str, ...], accounts: tuple[str, ...]) -> list[Document]:
     """The subjects of a binding. Raises click.ClickException."""
-    found: list[Document] = [{"apiGroup": GROUP, "kind": "User", "name": name} for name in users]
-    found += [{"apiGroup": GROUP, "kind": "Group", "name": name} for name in groups]
+    entries: list[Document] = [{"apiGroup": GROUP, "kind": "User", "name": name} for name in users]
+    entries += [{"apiGroup": GROUP, "kind": "Group", "name": name} for name in groups]
     for account in accounts:
         namespace, colon, name = account.partition(":")
         if not colon or not namespace or not name or ":" in name:
             raise click.ClickException("serviceaccount must be <namespace>:<name>")
-        found.append({"kind": "ServiceAccount", "name": name, "namespace": namespace})
-    return found
+        entries.append({"kind": "ServiceAccount", "name": name, "namespace": namespace})
+    return entries
 
 
-def _binding(kind: str, name: str, role_kind: str, role_name: str, who: dict[str, tuple[str, ...]]) -> Document:
-    found = subjects(**who)
+def _binding(
+    kind: str, name: str, role_kind: str, role_name: str, subject_names: dict[str, tuple[str, ...]]
+) -> Document:
+    entries = subjects(**subject_names)
     return {
         "apiVersion": f"{GROUP}/v1",
         "kind": kind,
         "metadata": meta(name),
         "roleRef": {"apiGroup": GROUP, "kind": role_kind, "name": role_name},
-        **({"subjects": found} if found else {}),
+        **({"subjects": entries} if entries else {}),
     }
 
 
@@ -216,7 +221,7 @@ def _binding(kind: str, name: str, role_kind: str, role_name: str, who: dict[str
     "--clusterrole", "clusterrole_", default="", help="ClusterRole that the binding grants in this namespace."
 )
 @subjects_options
-def rolebinding(name: str, role_: str, clusterrole_: str, **who: tuple[str, ...]) -> Document:
+def rolebinding(name: str, role_: str, clusterrole_: str, **subject_names: tuple[str, ...]) -> Document:
     """Create a RoleBinding for a Role or ClusterRole.
 
     \b
@@ -225,20 +230,20 @@ def rolebinding(name: str, role_: str, clusterrole_: str, **who: tuple[str, ...]
     """
     if bool(role_) == bool(clusterrole_):
         raise click.ClickException("exactly one of clusterrole or role must be specified")
-    return _binding("RoleBinding", name, "Role" if role_ else "ClusterRole", role_ or clusterrole_, who)
+    return _binding("RoleBinding", name, "Role" if role_ else "ClusterRole", role_ or clusterrole_, subject_names)
 
 
 @generator("clusterrolebinding", failure="failed to create clusterrolebinding", namespaced=False)
 @click.option("--clusterrole", "role_", required=True, help="ClusterRole that the binding grants.")
 @subjects_options
-def clusterrolebinding(name: str, role_: str, **who: tuple[str, ...]) -> Document:
+def clusterrolebinding(name: str, role_: str, **subject_names: tuple[str, ...]) -> Document:
     """Create a ClusterRoleBinding for a ClusterRole.
 
     \b
     Examples:
       steer create clusterrolebinding admins --clusterrole admin --group staff
     """
-    return _binding("ClusterRoleBinding", name, "ClusterRole", role_, who)
+    return _binding("ClusterRoleBinding", name, "ClusterRole", role_, subject_names)
 
 
 @generator("serviceaccount", failure="failed to create serviceaccount")
@@ -265,7 +270,7 @@ def serviceaccount(name: str) -> Document:
     "--bound-object-kind",
     "kind",
     default="",
-    metavar="|".join(BOUND),
+    metavar="|".join(BOUND_OBJECT_KINDS),
     help="Kind of the object to bind the token to. The token expires when that object is deleted.",
 )
 @click.option("--bound-object-name", "bound", default="", help="Name of the object to bind the token to.")
@@ -290,16 +295,16 @@ def token(
     """
     if len(names) != 1:
         raise click.UsageError(f"exactly one NAME is required, got {len(names)}")
-    if kind and kind not in BOUND:
-        raise click.ClickException(f"supported --bound-object-kind values are {', '.join(BOUND)}")
+    if kind and kind not in BOUND_OBJECT_KINDS:
+        raise click.ClickException(f"supported --bound-object-kind values are {', '.join(BOUND_OBJECT_KINDS)}")
     if bool(kind) != bool(bound):
-        missing, given = ("name", "kind") if kind else ("kind", "name")
-        raise click.ClickException(f"--bound-object-{missing} is required if --bound-object-{given} is provided")
+        missing, provided = ("name", "kind") if kind else ("kind", "name")
+        raise click.ClickException(f"--bound-object-{missing} is required if --bound-object-{provided} is provided")
     spec: Document = {"audiences": list(audiences)}
     if duration:
         spec["expirationSeconds"] = int(duration)
     if kind:
-        spec["boundObjectRef"] = {"apiVersion": BOUND[kind], "kind": kind, "name": bound} | (
+        spec["boundObjectRef"] = {"apiVersion": BOUND_OBJECT_KINDS[kind], "kind": kind, "name": bound} | (
             {"uid": uid} if uid else {}
         )
     body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec}

@@ -18,7 +18,7 @@ _ports_option = list_option("--tcp", "ports", text="Ports, as PORT or PORT:TARGE
 
 
 def target_port(text: str) -> int | str:
-    """The number of a port, or its name. Raises click.ClickException."""
+    """Parse a port number or name. Raises click.ClickException."""
     if text.isdecimal() and not 1 <= int(text) <= 65535:
         raise click.ClickException(f"invalid port {text}: must be between 1 and 65535, inclusive")
     return int(text) if text.isdecimal() else text
@@ -36,12 +36,12 @@ def _port(text: str) -> Document:
     }
 
 
-def _service(name: str, kind: str, ports: tuple[str, ...], **more: Any) -> Document:
+def _service(name: str, kind: str, ports: tuple[str, ...], **spec_fields: Any) -> Document:
     labels = {"app": name}
-    spec: Document = {"type": kind, "selector": labels, **more}
+    spec: Document = {"type": kind, "selector": labels, **spec_fields}
     if ports:
         spec["ports"] = [_port(text) for text in ports]
-    elif kind != "ExternalName" and more.get("clusterIP") != "None":
+    elif kind != "ExternalName" and spec_fields.get("clusterIP") != "None":
         raise click.ClickException("at least one tcp port specifier must be provided")
     return {
         "apiVersion": "v1",
@@ -86,10 +86,10 @@ def nodeport(name: str, ports: tuple[str, ...], node_port: int) -> Document:
     Examples:
       steer create service nodeport web --tcp 80:8080 --node-port 30080
     """
-    made = _service(name, "NodePort", ports)
-    for port in made["spec"]["ports"] if node_port else ():
+    document = _service(name, "NodePort", ports)
+    for port in document["spec"]["ports"] if node_port else ():
         port["nodePort"] = node_port
-    return made
+    return document
 
 
 @generator("loadbalancer", failure="failed to create LoadBalancer service")
@@ -165,11 +165,11 @@ def ingress(name: str, rules: tuple[str, ...], default: str, class_: str, annota
             raise click.ClickException(
                 f"rule {rule} is invalid and should be in format host/path=svcname:svcport[,tls[=secret]]"
             )
-        path, below = match["path"].removesuffix("*"), match["path"].endswith("*")
+        path, is_prefix = match["path"].removesuffix("*"), match["path"].endswith("*")
         hosts.setdefault(match["host"], []).append(
             {
                 "path": path,
-                "pathType": "Prefix" if below else "Exact",
+                "pathType": "Prefix" if is_prefix else "Exact",
                 "backend": _backend(match["service"], match["port"]),
             }
         )
@@ -188,11 +188,11 @@ def ingress(name: str, rules: tuple[str, ...], default: str, class_: str, annota
         ]
     if certificates:
         spec["tls"] = list(certificates.values())
-    noted = dict(annotation.partition("=")[::2] for annotation in annotations)
+    annotation_map = dict(annotation.partition("=")[::2] for annotation in annotations)
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "Ingress",
-        "metadata": meta(name, **({"annotations": noted} if noted else {})),
+        "metadata": meta(name, **({"annotations": annotation_map} if annotation_map else {})),
         "spec": spec,
         "status": {"loadBalancer": {}},
     }

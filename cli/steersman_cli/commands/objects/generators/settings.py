@@ -58,13 +58,13 @@ def _from_file(source: str) -> Iterator[tuple[str, bytes]]:
         return
     if equals:
         raise click.ClickException("cannot give a key name for a directory path")
-    for each in sorted(Path(path).iterdir()):
-        if each.is_file():
-            yield each.name, _read(str(each))
+    for entry in sorted(Path(path).iterdir()):
+        if entry.is_file():
+            yield entry.name, _read(str(entry))
 
 
 def _from_environment(path: str) -> Iterator[tuple[str, bytes]]:
-    """Lines of KEY=VALUE; a KEY alone takes its value from this process's environment."""
+    """Read KEY=VALUE lines. A bare KEY takes its value from this process's environment."""
     try:
         text = decoded(_read(path))
     except ValueError as error:
@@ -80,32 +80,36 @@ def _from_environment(path: str) -> Iterator[tuple[str, bytes]]:
                 f"characters, digits, "
                 "'_', '-', or '.', and must not start with a digit"
             )
-        if found := _QUOTES_OR_COMMENT.search(value):
-            what = "comment" if found["comment"] else "quotes"
-            print_warnings([f"{path}, line {number}: the value of {key} includes the {what}, as it does with kubectl"])
+        if match := _QUOTES_OR_COMMENT.search(value):
+            included = "comment" if match["comment"] else "quotes"
+            print_warnings(
+                [f"{path}, line {number}: the value of {key} includes the {included}, as it does with kubectl"]
+            )
         yield key, (value if equals else os.environ.get(key, "")).encode()
 
 
 def _collect_data(
     kind: str, name: str, literals: tuple[str, ...], files: tuple[str, ...], environments: tuple[str, ...]
 ) -> dict[str, bytes]:
-    """All data, each key once. Raises click.ClickException."""
+    """Read the data from all sources. Raises click.ClickException, also for an invalid or duplicate key."""
     if environments and (literals or files):
         raise click.ClickException("from-env-file cannot be combined with from-file or from-literal")
     data: dict[str, bytes] = {}
     sources: tuple[tuple[Callable[[str], Iterator[tuple[str, bytes]]], tuple[str, ...]], ...]
     sources = (_from_file, files), (_from_literal, literals), (_from_environment, environments)
-    for read, given in sources:
-        for key, value in (found for source in given for found in read(source)):
+    for read, arguments in sources:
+        for key, value in (item for source in arguments for item in read(source)):
             if _KEY.fullmatch(key) is None:
                 raise click.ClickException(
                     f'"{key}" is not a valid key name for a {kind}: a valid config key must consist of alphanumeric characters, '
                     "'-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name')"
                 )
             if key in data:
-                message = f'"{key}", another key by that name already exists in Data for ConfigMap "{name}"'
-                other = f"{key}, another key by that name already exists"
-                raise click.ClickException(f"cannot add key {message if kind == 'ConfigMap' else other}")
+                config_map_error = f'"{key}", another key by that name already exists in Data for ConfigMap "{name}"'
+                secret_error = f"{key}, another key by that name already exists"
+                raise click.ClickException(
+                    f"cannot add key {config_map_error if kind == 'ConfigMap' else secret_error}"
+                )
             data[key] = value
     return data
 
@@ -130,11 +134,11 @@ def _data_options(function: F) -> F:
 
 
 def hashed(document: Document, **content: Any) -> Document:
-    """The object with its name followed by the hash that kubectl (and kustomize) makes of what it holds."""
+    """Append the hash of `content` to the object's name, as kubectl and kustomize do."""
     name = document["metadata"]["name"]
     text = go_json({"kind": document["kind"], "name": name, **content})
-    ending = hashlib.sha256(text.encode()).hexdigest()[:10].translate(_HASH_LETTERS)
-    return {**document, "metadata": {**document["metadata"], "name": f"{name}-{ending}"}}
+    suffix = hashlib.sha256(text.encode()).hexdigest()[:10].translate(_HASH_LETTERS)
+    return {**document, "metadata": {**document["metadata"], "name": f"{name}-{suffix}"}}
 
 
 def _encoded(data: dict[str, bytes]) -> dict[str, str]:
@@ -153,17 +157,17 @@ def configmap(
       steer create configmap web --from-literal color=red --from-file app.ini
     """
     texts: dict[str, str] = {}
-    others: dict[str, bytes] = {}
+    binary: dict[str, bytes] = {}
     for key, value in _collect_data("ConfigMap", name, literals, files, environments).items():
         try:
             texts[key] = value.decode()
         except UnicodeDecodeError:
-            others[key] = value
+            binary[key] = value
     document: Document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta(name)}
-    document |= ({"data": texts} if texts else {}) | ({"binaryData": _encoded(others)} if others else {})
+    document |= ({"data": texts} if texts else {}) | ({"binaryData": _encoded(binary)} if binary else {})
     if not append_hash:
         return document
-    return hashed(document, data=texts, **({"binaryData": _encoded(others)} if others else {}))
+    return hashed(document, data=texts, **({"binaryData": _encoded(binary)} if binary else {}))
 
 
 def _secret(name: str, data: dict[str, bytes], secret_type: str, *, append_hash: bool) -> Document:
@@ -264,8 +268,8 @@ def docker_registry(
     elif user and password and server:
         login = {"username": user, "password": password, "email": email}
         login["auth"] = base64.b64encode(f"{user}:{password}".encode()).decode()
-        kept = {key: value for key, value in login.items() if value}
-        data = {DOCKER_KEY: json.dumps({"auths": {server: kept}}, separators=(",", ":"), ensure_ascii=False).encode()}
+        entry = {key: value for key, value in login.items() if value}
+        data = {DOCKER_KEY: json.dumps({"auths": {server: entry}}, separators=(",", ":"), ensure_ascii=False).encode()}
     else:
         raise click.ClickException(
             "either --from-file or the combination of --docker-username, --docker-password and --docker-server is required"

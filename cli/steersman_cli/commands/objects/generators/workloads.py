@@ -13,11 +13,11 @@ from steersman_cli.commands.objects.generators import Ask, generator, meta
 from steersman_cli.framework.options import list_option
 from steersman_cli.framework.session import Session, single_target
 
-MANUAL = "cronjob.kubernetes.io/instantiate"
+INSTANTIATE_ANNOTATION = "cronjob.kubernetes.io/instantiate"
 
 
 def container_name(image: str) -> str:
-    """The name of a container by its image; one that had to be changed is made unique."""
+    """Derive a container name from an image. A name that needs sanitizing gets a random suffix to keep it unique."""
     name = re.split("[:@]", image.rpartition("/")[2])[0]
     if "_" not in name and "." not in name:
         return name
@@ -79,41 +79,41 @@ def job(name: str, image: str, origin: str, command: list[str]) -> Document | As
     """
     if bool(image) == bool(origin):
         raise click.ClickException("either --image or --from must be specified")
-    made: Document = {"apiVersion": "batch/v1", "kind": "Job", "metadata": meta(name), "status": {}}
+    document: Document = {"apiVersion": "batch/v1", "kind": "Job", "metadata": meta(name), "status": {}}
     if image:
-        return {**made, "spec": _job_template(name, image, command, "Never")}
+        return {**document, "spec": _job_template(name, image, command, "Never")}
     if command:
         raise click.ClickException("cannot specify --from and command")
 
     async def ask(session: Session, client: AsyncClient) -> Document:
-        return {**made, **await job_from_cronjob(session, client, name, origin)}
+        return {**document, **await job_from_cronjob(session, client, name, origin)}
 
     return ask
 
 
 async def job_from_cronjob(session: Session, client: AsyncClient, name: str, origin: str) -> Document:
-    """Metadata and spec of what a CronJob would run."""
+    """Build a Job's metadata and spec from a CronJob's template."""
     target, owner = await single_target(session, client, [origin])
-    found = await client.get(target.key, owner, session.namespace, timeout=session.timeout)
+    cron_job = await client.get(target.key, owner, session.namespace, timeout=session.timeout)
     if target.info.kind != "CronJob":
         raise click.ClickException("from must be an existing cronjob")
-    template = found["spec"]["jobTemplate"]
+    template = cron_job["spec"]["jobTemplate"]
     metadata = template.get("metadata") or {}
-    planned = meta(
+    job_metadata = meta(
         name,
-        annotations={MANUAL: "manual", **(metadata.get("annotations") or {})},
+        annotations={INSTANTIATE_ANNOTATION: "manual", **(metadata.get("annotations") or {})},
         labels=metadata.get("labels") or {},
         ownerReferences=[
             {
                 "apiVersion": "batch/v1",
                 "kind": "CronJob",
                 "name": owner,
-                "uid": found["metadata"]["uid"],
+                "uid": cron_job["metadata"]["uid"],
                 "controller": True,
             }
         ],
     )
-    return {"metadata": planned, "spec": template["spec"]}
+    return {"metadata": job_metadata, "spec": template["spec"]}
 
 
 @generator("cronjob", failure="failed to create cronjob", command=True)
