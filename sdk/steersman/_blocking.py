@@ -8,7 +8,7 @@ import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import Any, Literal, cast, overload
+from typing import Any, Literal, TypedDict, Unpack, cast, overload
 
 from steersman import streams
 from steersman._client.base import (
@@ -32,6 +32,10 @@ from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.undoing import Undoing
 from steersman.v1 import cluster_pb2, scheduling_pb2, streams_pb2
 from steersman.v1 import objects_pb2 as pb
+
+
+class NoOptions(TypedDict):
+    """Makes type checkers reject every keyword that a method does not list."""
 
 
 class BlockingCalls:
@@ -58,10 +62,13 @@ class BlockingCalls:
         cause: int = 0,
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> Any:
         """Create an object, and return it as stored. Raises ApiError `AlreadyExists` if the name is taken."""
         return self._thread.run(
-            cast(Any, self._client).create(obj, namespace=namespace, cause=cause, dry_run=dry_run, timeout=timeout)
+            cast(Any, self._client).create(
+                obj, namespace=namespace, cause=cause, dry_run=dry_run, timeout=timeout, **options
+            )
         )
 
     @overload
@@ -80,10 +87,13 @@ class BlockingCalls:
         cause: int = 0,
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> Any:
         """Replace an object. Raises ApiError `Conflict` if its resourceVersion is out of date."""
         return self._thread.run(
-            cast(Any, self._client).update(obj, subresource=subresource, cause=cause, dry_run=dry_run, timeout=timeout)
+            cast(Any, self._client).update(
+                obj, subresource=subresource, cause=cause, dry_run=dry_run, timeout=timeout, **options
+            )
         )
 
     def modify(
@@ -121,6 +131,7 @@ class BlockingCalls:
         check: bool = False,
         timeout: float = UNSET_TIMEOUT,
         wait: bool = False,
+        **options: Unpack[NoOptions],
     ) -> builtins.list[WriteResult]:
         """Create or update the objects in a manifest, in the manifest's order.
 
@@ -147,6 +158,7 @@ class BlockingCalls:
                 check=check,
                 timeout=timeout,
                 wait=wait,
+                **options,
             )
         )
 
@@ -162,6 +174,7 @@ class BlockingCalls:
         cause: int = 0,
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> K:
         """Patch an object, and return it as stored.
 
@@ -180,6 +193,7 @@ class BlockingCalls:
                 cause=cause,
                 dry_run=dry_run,
                 timeout=timeout,
+                **options,
             )
         )
 
@@ -215,6 +229,7 @@ class BlockingCalls:
         dry_run: bool = False,
         timeout: float = UNSET_TIMEOUT,
         wait: bool = False,
+        **options: Unpack[NoOptions],
     ) -> WriteResult:
         """Delete an object. The outcome is DELETING while finalizers or a grace period delay the deletion.
 
@@ -234,6 +249,7 @@ class BlockingCalls:
                 dry_run=dry_run,
                 timeout=timeout,
                 wait=wait,
+                **options,
             )
         )
 
@@ -349,6 +365,7 @@ class BlockingCalls:
         stdin: str | bytes | None = None,
         check: bool = False,
         timeout: float | None = None,
+        **options: Unpack[NoOptions],
     ) -> streams.Completed:
         """Run a command in a container, and return its exit code and output.
 
@@ -360,7 +377,14 @@ class BlockingCalls:
         """
         return self._thread.run(
             self._client.run(
-                pod, command, namespace=namespace, container=container, stdin=stdin, check=check, timeout=timeout
+                pod,
+                command,
+                namespace=namespace,
+                container=container,
+                stdin=stdin,
+                check=check,
+                timeout=timeout,
+                **options,
             )
         )
 
@@ -374,6 +398,7 @@ class BlockingCalls:
         container: str = "",
         preserve: bool = True,
         timeout: float | None = None,
+        **options: Unpack[NoOptions],
     ) -> None:
         """Copy a file or directory into a container that has `tar`. If `target` is a directory, the copy goes into it.
 
@@ -381,7 +406,14 @@ class BlockingCalls:
         """
         return self._thread.run(
             self._client.copy_to(
-                pod, source, target, namespace=namespace, container=container, preserve=preserve, timeout=timeout
+                pod,
+                source,
+                target,
+                namespace=namespace,
+                container=container,
+                preserve=preserve,
+                timeout=timeout,
+                **options,
             )
         )
 
@@ -394,13 +426,16 @@ class BlockingCalls:
         namespace: str = "",
         container: str = "",
         timeout: float | None = None,
+        **options: Unpack[NoOptions],
     ) -> builtins.list[str]:
         """Copy a file or directory out of a container that has `tar`. If `target` is a directory, the copy goes into it.
 
         Links and devices are skipped. Their names are returned.
         """
         return self._thread.run(
-            self._client.copy_from(pod, source, target, namespace=namespace, container=container, timeout=timeout)
+            self._client.copy_from(
+                pod, source, target, namespace=namespace, container=container, timeout=timeout, **options
+            )
         )
 
     def port_forward(
@@ -425,6 +460,7 @@ class BlockingCalls:
         revision: int = 0,
         at: str = "",
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> K:
         """Read one object.
 
@@ -432,7 +468,9 @@ class BlockingCalls:
         compacted state raises ApiError `Expired`. With `subresource="scale"`, the result is the object's Scale.
         """
         return self._thread.run(
-            self._client.get(kind, name, namespace, subresource=subresource, revision=revision, at=at, timeout=timeout)
+            self._client.get(
+                kind, name, namespace, subresource=subresource, revision=revision, at=at, timeout=timeout, **options
+            )
         )
 
     def list(
@@ -448,6 +486,7 @@ class BlockingCalls:
         at: str = "",
         stale_ok: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> ObjectList[K]:
         """List the objects of one kind in a namespace, or in all namespaces (""). None means the client's namespace.
 
@@ -465,6 +504,7 @@ class BlockingCalls:
                 at=at,
                 stale_ok=stale_ok,
                 timeout=timeout,
+                **options,
             )
         )
 
@@ -477,6 +517,7 @@ class BlockingCalls:
         fields: str = "",
         revision: int = 0,
         timeout: float | None = None,
+        **options: Unpack[NoOptions],
     ) -> Iterator[WatchEvent[K]]:
         """Iterate over the changes to objects of one kind in a namespace, or in all namespaces ("").
 
@@ -491,7 +532,9 @@ class BlockingCalls:
             TimeoutError: the watch has run for `timeout` seconds.
         """
         return self._thread.iterate(
-            self._client.watch(kind, namespace, labels=labels, fields=fields, revision=revision, timeout=timeout)
+            self._client.watch(
+                kind, namespace, labels=labels, fields=fields, revision=revision, timeout=timeout, **options
+            )
         )
 
     def watch_batches(
@@ -519,9 +562,10 @@ class BlockingCalls:
         writes: Sequence[pb.CreateRequest | pb.UpdateRequest | pb.PatchRequest | pb.DeleteRequest | pb.ApplyRequest],
         *,
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> builtins.list[WriteResult]:
         """Send many independent writes in one request. Returns a result for each in order, including failures."""
-        return self._thread.run(self._client.batch(writes, timeout=timeout))
+        return self._thread.run(self._client.batch(writes, timeout=timeout, **options))
 
     def create_request(
         self, obj: Typed | Document, namespace: str = "", *, subresource: str = "", name: str = "", cause: int = 0
@@ -573,16 +617,25 @@ class BlockingCalls:
         )
 
     def history(
-        self, kind: Kind, name: str, namespace: str | None = None, *, limit: int = 0, timeout: float = DEFAULT_TIMEOUT_S
+        self,
+        kind: Kind,
+        name: str,
+        namespace: str | None = None,
+        *,
+        limit: int = 0,
+        timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> pb.HistoryResponse:
         """List the writes to an object, newest first, with their time, author, cause and changed fields."""
-        return self._thread.run(self._client.history(kind, name, namespace, limit=limit, timeout=timeout))
+        return self._thread.run(self._client.history(kind, name, namespace, limit=limit, timeout=timeout, **options))
 
-    def moment(self, at: str = "", *, timeout: float = DEFAULT_TIMEOUT_S) -> pb.MomentResponse:
+    def moment(
+        self, at: str = "", *, timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]
+    ) -> pb.MomentResponse:
         """Return the revision at a point in time (`at`, see `get`; empty means now), and the oldest readable
         revision.
         """
-        return self._thread.run(self._client.moment(at, timeout=timeout))
+        return self._thread.run(self._client.moment(at, timeout=timeout, **options))
 
     def why(
         self,
@@ -596,6 +649,7 @@ class BlockingCalls:
         verb: str = "",
         refusal: str = "",
         timeout: float = DEFAULT_TIMEOUT_S,
+        **options: Unpack[NoOptions],
     ) -> Answer:
         """Explain an object's state, or why it does not exist.
 
@@ -605,30 +659,45 @@ class BlockingCalls:
         """
         return self._thread.run(
             self._client.why(
-                kind, name, namespace, at=at, since=since, client=client, verb=verb, refusal=refusal, timeout=timeout
+                kind,
+                name,
+                namespace,
+                at=at,
+                since=since,
+                client=client,
+                verb=verb,
+                refusal=refusal,
+                timeout=timeout,
+                **options,
             )
         )
 
-    def why_url(self, url: str, namespace: str = "default", *, timeout: float = DEFAULT_TIMEOUT_S) -> Answer:
+    def why_url(
+        self, url: str, namespace: str = "default", *, timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]
+    ) -> Answer:
         """Follow a GET request through an Ingress or Gateway, and name the first step that fails.
 
         If no route matches and the caller may not list routes in all namespaces, those of `namespace` are examined.
         """
-        return self._thread.run(self._client.why_url(url, namespace, timeout=timeout))
+        return self._thread.run(self._client.why_url(url, namespace, timeout=timeout, **options))
 
-    def problems(self, namespace: str = "", *, at: str = "", timeout: float = DEFAULT_TIMEOUT_S) -> Answer:
+    def problems(
+        self, namespace: str = "", *, at: str = "", timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]
+    ) -> Answer:
         """List everything that is wrong in a namespace, or in all. Each finding is a cause, with its consequences."""
-        return self._thread.run(self._client.problems(namespace, at=at, timeout=timeout))
+        return self._thread.run(self._client.problems(namespace, at=at, timeout=timeout, **options))
 
     def changes(
-        self, namespace: str = "", *, limit: int = 0, timeout: float = DEFAULT_TIMEOUT_S
+        self, namespace: str = "", *, limit: int = 0, timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]
     ) -> builtins.list[Finding]:
         """List recent changes made by users, newest first. All writes of one command form one change."""
-        return self._thread.run(self._client.changes(namespace, limit=limit, timeout=timeout))
+        return self._thread.run(self._client.changes(namespace, limit=limit, timeout=timeout, **options))
 
-    def trace(self, change: int | pb.ChangeName, *, timeout: float = DEFAULT_TIMEOUT_S) -> Trace:
+    def trace(
+        self, change: int | pb.ChangeName, *, timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]
+    ) -> Trace:
         """Return the timeline of a change, from the write until its containers were ready. A number is a revision."""
-        return self._thread.run(self._client.trace(change, timeout=timeout))
+        return self._thread.run(self._client.trace(change, timeout=timeout, **options))
 
     def undo(
         self,
@@ -639,6 +708,7 @@ class BlockingCalls:
         confirm: str = "",
         partial: bool = False,
         started_at: int = 0,
+        **options: Unpack[NoOptions],
     ) -> Undoing:
         """Revert a change, given as a revision or as a `ChangeName`. Check `done` in the result.
 
@@ -650,13 +720,21 @@ class BlockingCalls:
         """
         return self._thread.run(
             self._client.undo(
-                change, dry_run=dry_run, timeout=timeout, confirm=confirm, partial=partial, started_at=started_at
+                change,
+                dry_run=dry_run,
+                timeout=timeout,
+                confirm=confirm,
+                partial=partial,
+                started_at=started_at,
+                **options,
             )
         )
 
-    def cluster_status(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.ClusterStatus:
+    def cluster_status(
+        self, *, timeout: float = DEFAULT_TIMEOUT_S, **options: Unpack[NoOptions]
+    ) -> cluster_pb2.ClusterStatus:
         """Return the control plane's members, leader, Raft term and revision."""
-        return self._thread.run(self._client.cluster_status(timeout=timeout))
+        return self._thread.run(self._client.cluster_status(timeout=timeout, **options))
 
     def sync_members(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> builtins.list[str]:
         """Use the cluster's current members instead of the configured ones, and return their addresses.
@@ -702,11 +780,12 @@ class BlockingCalls:
         description: str = "",
         timeout: float = DEFAULT_TIMEOUT_S,
         control: bool = False,
+        **options: Unpack[NoOptions],
     ) -> cluster_pb2.JoinToken:
         """Create a token that nodes can use to join the cluster. With `control`, it also admits members."""
         return self._thread.run(
             self._client.create_join_token(
-                ttl_seconds=ttl_seconds, uses=uses, description=description, timeout=timeout, control=control
+                ttl_seconds=ttl_seconds, uses=uses, description=description, timeout=timeout, control=control, **options
             )
         )
 

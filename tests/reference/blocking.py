@@ -17,6 +17,15 @@ from steersman.client import AsyncClient
 PATH = Path(__file__).resolve().parents[2] / "sdk" / "steersman" / "_blocking.py"
 # These are written in `steersman.sync`, or need an event loop in the caller.
 NOT_GENERATED = ("connect", "acting_as", "over", "exec", "attach")
+# These were released with `**options`, and still pass unknown keywords on, for example to a subclass of AsyncClient.
+FORWARD_KEYWORDS = (
+    *("apply", "batch", "changes", "cluster_status", "copy_from", "copy_to", "create", "create_join_token", "delete"),
+    *("get", "history", "list", "moment", "patch", "problems", "run", "trace", "undo", "update", "watch", "why"),
+    "why_url",
+)
+NO_OPTIONS = '''class NoOptions(TypedDict):
+    """Makes type checkers reject every keyword that a method does not list."""
+'''
 RETURN_TYPES = {
     "AsyncIterator": "Iterator",
     "streams_pb2.LogsResponse": "bytes",
@@ -54,11 +63,13 @@ def _method(node: Function, *, overloaded: bool) -> Iterator[str]:
     for asynchronous, blocking in RETURN_TYPES.items():
         returns = returns.replace(asynchronous, blocking)
     yield from (f"@{decorator}" for decorator in decorators)
-    yield f"def {node.name}({ast.unparse(node.args)}) -> {returns}:"
+    forwards = node.name in FORWARD_KEYWORDS and "overload" not in decorators
+    yield f"def {node.name}({ast.unparse(node.args)}{', **options: Unpack[NoOptions]' if forwards else ''}) -> {returns}:"
     if "overload" in decorators:
         yield "    ..."
         return
     arguments = [each.arg for each in node.args.args[1:]] + [f"{each.arg}={each.arg}" for each in node.args.kwonlyargs]
+    arguments += ["**options"] if forwards else []
     client = "cast(Any, self._client)" if overloaded else "self._client"
     call = f"{client}.{node.name}({', '.join(arguments)})"
     if isinstance(node, ast.AsyncFunctionDef):
@@ -73,13 +84,13 @@ def _method(node: Function, *, overloaded: bool) -> Iterator[str]:
 
 def write() -> None:
     """Write the module with all imports of the client's modules. Ruff removes the unused ones."""
-    imports = {"from typing import cast\n"}
+    imports = {"from typing import TypedDict, Unpack, cast\n"}
     for owner in AsyncClient.__mro__[:-1]:
         for node in ast.parse(inspect.getsource(sys.modules[owner.__module__])).body:
             if isinstance(node, ast.Import | ast.ImportFrom) and "__future__" not in ast.unparse(node):
                 imports.add(f"{ast.unparse(node)}\n")
             elif isinstance(node, ast.AnnAssign):  # a constant, which may be a parameter's default
                 imports.add(f"from {owner.__module__} import {node.target.id}\n")
-    PATH.write_text(HEADER + "".join(sorted(imports)) + class_source())
+    PATH.write_text(HEADER + "".join(sorted(imports)) + NO_OPTIONS + class_source())
     for command in ("check --fix --select I", "check --fix --select I,F401", "format"):
         subprocess.run([sys.executable, "-m", "ruff", *command.split(), "--quiet", PATH], check=True)

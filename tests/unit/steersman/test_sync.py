@@ -47,7 +47,20 @@ def test_the_generated_methods_are_current() -> None:
 
 def test_both_clients_have_the_same_parameters() -> None:
     for name in {name for name in dir(AsyncClient) if not name.startswith("_")} - {"exec", "attach", "over"}:
-        assert signature(getattr(Client, name)).parameters == signature(getattr(AsyncClient, name)).parameters, name
+        parameters = signature(getattr(Client, name)).parameters.copy()
+        if name in blocking.FORWARD_KEYWORDS:
+            del parameters["options"]
+        assert parameters == signature(getattr(AsyncClient, name)).parameters, name
+
+
+def test_other_keywords_reach_a_subclass_and_are_otherwise_refused(scripted: Any) -> None:
+    class Custom(AsyncClient):
+        async def get(self, *_: Any, colour: str, **__: Any) -> str:
+            return colour
+
+    assert Client(lambda: Custom(scripted())).get("pods", "web", colour="red") == "red"
+    with pytest.raises(TypeError, match="colour"):
+        Client(lambda: AsyncClient(scripted())).get("pods", "web", colour="red")
 
 
 def test_a_callback_cannot_hang_or_stop_the_loop(scripted: Any, make: Any) -> None:
