@@ -5,18 +5,20 @@ its own state machine (`AppliedState`), in the log's order, so revisions are the
 the results of the apply. Reads and watches are answered from the member's own state; `barrier` before a read makes it
 linearizable. Concurrent commits share log entries (`group_commit`).
 
-Secrets (`encryption`): with a cipher, what it covers is encrypted before it is proposed and decrypted when it is
-applied, so the log, the snapshots and the members' messages hold ciphertext, the state plaintext. A value whose key
-this member lacks stays encrypted in the state, and reading it is refused with DecryptionError; `rekey` decrypts what
-waited for the keys it brings.
+Encryption (`encryption`). Values are encrypted before they are proposed and decrypted when they are applied. The log,
+snapshots and Raft messages contain ciphertext, and the state in memory contains plaintext. If this member lacks a
+value's key, the value stays encrypted and reading it raises DecryptionError, until `rekey` supplies the key.
 
-Failure. A member that does not lead refuses writes with NoLeaderError naming the leader; `uncertain` says whether the
-write may still happen. While no majority of the members has room on its disk, everything but removals (and the updates
-that mark an object for removal, or serve one that is marked) is refused with StoreFullError: the logs live on reserves
-then (`control.raft.disk_space`). A disk without even that makes the member step down; it refuses with StoreFullError
-when nobody else leads. When the state outgrows its quota of memory, creations are refused with StoreFullError; updates,
-which a graceful deletion needs, go on for another tenth, and removals always. Stopping ends every watch with
-NoLeaderError.
+Failures:
+
+- A follower rejects writes with NoLeaderError, which names the leader. `uncertain` says whether the write may still
+  be applied.
+- While no majority has free disk space, the logs use their reserves (`control.raft.disk_space`). Only deletions and
+  updates of terminating objects are accepted. Other writes raise StoreFullError.
+- A member that has used up its reserve steps down. It raises StoreFullError if there is no other leader.
+- Above the memory quota, creations raise StoreFullError. Updates, which graceful deletion needs, are accepted for
+  another 10%. Deletions are always accepted.
+- Stopping ends every watch with NoLeaderError.
 """
 
 from __future__ import annotations
@@ -73,13 +75,13 @@ from steersman_common.cancellation import cancel_and_wait
 GIB = 1 << 30
 QUOTA_BYTES = 2 * GIB  # of live keys and values: all of it is in memory, and a snapshot of it must fit the disk twice
 PROGRESS_S = 5.0  # how often idle watchers learn the newest revision: bookmarks stay this fresh, at one wake-up
-# undecrypted values before those that history forgot are looked for, and again at twice what is left
+# Compacted versions are pruned from the undecrypted list at this length, plus twice the length after the last pruning.
 PRUNE_THRESHOLD = 1_000
 REFRESH_KEYS = 500  # index work per slice of an idle moment: about 2 ms of the event loop
 
 
 class StoreMachine:
-    """The applied state as Raft sees it: what comes in is decrypted, what goes out is encrypted.
+    """The Raft state machine. It decrypts entries and restored snapshots, and encrypts the snapshots that it takes.
 
     Attributes:
         undecrypted: the versions whose values could not be decrypted, until `decrypt_waiting` can.
@@ -111,11 +113,11 @@ class StoreMachine:
     def _apply(self, txns: Sequence[Txn], time: int) -> list[TxnResult]:
         if self._cipher is None or not any(map(has_encrypted, txns)):
             return self._applied.apply(txns, time)
-        opened = [self._cipher.decrypt_txn(txn) for txn in txns]
+        decrypted = [self._cipher.decrypt_txn(txn) for txn in txns]
         state = self._applied.state
         before = state.revision
-        results = self._applied.apply(opened, time)
-        if any(map(has_encrypted, opened)):
+        results = self._applied.apply(decrypted, time)
+        if any(map(has_encrypted, decrypted)):
             for changed in state.changes(max(before, state.compacted)):
                 self.undecrypted += [version for version in changed if is_encrypted(version.kv.value)]
             if len(self.undecrypted) > self._prune_at:
@@ -136,7 +138,7 @@ class StoreMachine:
         self.undecrypted = [version for version in self._applied.state.versions() if is_encrypted(version.kv.value)]
 
     def decrypt_waiting(self) -> int:
-        """Decrypt what waited for keys that are here now; returns how many values still wait."""
+        """Decrypt the values whose keys have arrived. Return the number of values that remain encrypted."""
         assert self._cipher is not None
         state = self._applied.state
         waiting: list[Version] = []
@@ -153,7 +155,7 @@ class StoreMachine:
 
 
 class EmbeddedStore(Store):
-    """A `Store` whose state is agreed on by Raft. Made by `open_embedded`, or with a node of one's own."""
+    """A `Store` that is replicated with Raft. Use `open_embedded`, unless you need a custom Raft node."""
 
     def __init__(
         self,
@@ -179,10 +181,10 @@ class EmbeddedStore(Store):
         self.history = self._applied.history
         self._machine = StoreMachine(self._applied, self._metrics, clock, cipher)
         self.raft = make_node(self._machine)
-        self.raft.on_no_room = self._forget_half
+        self.raft.on_no_room = self._compact_half
 
     async def start(self) -> None:
-        """Read the disk and take part. Raises LogDamagedError, OSError."""
+        """Load the log and start Raft. Raises LogDamagedError, OSError."""
         await self.raft.start()
         self._idle = asyncio.get_running_loop().create_task(self._run_background())
 
@@ -204,7 +206,7 @@ class EmbeddedStore(Store):
 
     @property
     def compacted(self) -> int:
-        """Revisions up to and including this one are forgotten."""
+        """Revisions up to and including this one are compacted."""
         return self._applied.state.compacted
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:
@@ -229,7 +231,7 @@ class EmbeddedStore(Store):
         try:
             results = await self._group_commit.submit(encrypted)
         except RaftError as error:
-            raise self._refusal(error) from error
+            raise self._to_store_error(error) from error
         self._metrics.commit_seconds.observe(self._clock.monotonic() - started)
         return results
 
@@ -255,17 +257,17 @@ class EmbeddedStore(Store):
 
     async def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
         """Read the keys with a prefix. See `Store.range`."""
-        found = self._applied.range(prefix, revision=revision, limit=limit, after=after)
+        result = self._applied.range(prefix, revision=revision, limit=limit, after=after)
         if self._machine.undecrypted:
-            self._require_decrypted(found.kvs)
-        return found
+            self._require_decrypted(result.kvs)
+        return result
 
     def present(self, prefix: str) -> Range:
         """Read the current keys with a prefix. See `Store.present`."""
-        found = self._applied.range(prefix)
+        result = self._applied.range(prefix)
         if self._machine.undecrypted:
-            self._require_decrypted(found.kvs)
-        return found
+            self._require_decrypted(result.kvs)
+        return result
 
     def peek(self, key: str) -> KeyValue | None:
         """Read the current value of a key. See `Store.peek`."""
@@ -285,7 +287,7 @@ class EmbeddedStore(Store):
     # Encryption
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> None:
-        """Encrypt with the first of these keys from now on, and decrypt what waited for any of them."""
+        """Encrypt new values with the first key, and decrypt the values whose key was missing."""
         if self._cipher is not None and self._cipher.rekey(keys):
             self._machine.decrypt_waiting()
 
@@ -310,22 +312,21 @@ class EmbeddedStore(Store):
         return self.raft.is_leader
 
     def leadership(self) -> AsyncIterator[LeaderState]:
-        """Follow who leads: the present state at once, then every change."""
+        """Yield the current leader state, then every change."""
         return self.raft.leadership()
 
     def status(self) -> RaftStatus:
         """How this member sees itself and the cluster."""
         return self.raft.status()
 
-    # Inside
+    # Internals
 
     def _propose(self, txns: tuple[Txn, ...]) -> asyncio.Future[object]:
         now = int(self._clock.now().timestamp() * 1000)
         self._metrics.group_txns.observe(len(txns))
         return self.raft.propose(commands.encode(commands.Command(now, txns)))
 
-    def _refusal(self, error: RaftError) -> StoreError:
-        """What Raft refuses with, in the store's words."""
+    def _to_store_error(self, error: RaftError) -> StoreError:
         if isinstance(error, NotLeaderError):
             return self._not_leader(str(error), error.leader, uncertain=error.uncertain)
         if isinstance(error, BusyError):
@@ -333,9 +334,7 @@ class EmbeddedStore(Store):
         return StoreError(str(error))
 
     def _not_leader(self, message: str, leader: str, *, uncertain: bool) -> StoreError:
-        """The refusal of a member that does not lead: a full disk is the reason given, unless another member can
-        help.
-        """
+        """Return the error for a write to a non-leader. A full disk is reported only if there is no other leader."""
         status = None if leader or uncertain else self.raft.status()
         problem = status.problem if status is not None else ""
         if status is not None and status.role == "stopped" and problem.startswith(FULL):
@@ -348,7 +347,7 @@ class EmbeddedStore(Store):
         size = commands.weight(txn)
         if size > self._max_txn:
             raise ValueError(f"a transaction of {size} bytes is too large: the limit is {self._max_txn} bytes")
-        if self.raft.crowded and not all(map(_makes_room, txn.ops)):
+        if self.raft.crowded and not all(map(_advances_deletion, txn.ops)):
             raise StoreFullError(
                 f"{self.raft.crowded}. Only deletions are accepted: delete objects, or free disk space"
             )
@@ -364,13 +363,13 @@ class EmbeddedStore(Store):
                         "bytes: delete objects or raise the quota"
                     )
 
-    def _forget_half(self) -> None:
+    def _compact_half(self) -> None:
         """A snapshot did not fit on the disk: drop history to make room for the current state."""
         state = self._applied.state
         state.compact(state.revision - (state.revision - state.compacted) // 2)
 
     async def _run_background(self) -> None:
-        """Send progress to idle watchers, and keep the wanted indexes fresh."""
+        """Send progress to idle watchers, and refresh the indexes."""
         announced = -1
         while True:
             if self.revision != announced:
@@ -381,10 +380,8 @@ class EmbeddedStore(Store):
             await asyncio.sleep(PROGRESS_S)
 
 
-def _makes_room(op: Put | Delete | Check) -> bool:
-    """Whether an operation removes something, or advances its removal: finalizers and agents update what is marked
-    for it.
-    """
+def _advances_deletion(op: Put | Delete | Check) -> bool:
+    """Whether an operation is allowed on a full disk: a check, a deletion, or an update of a terminating object."""
     return not isinstance(op, Put) or (op.expect != 0 and b'"deletionTimestamp":' in op.value)
 
 

@@ -6,18 +6,16 @@ reads, watches, indexes and history pay nothing; what Raft writes and sends neve
 
     MAGIC  key id (8)  salt (24)  counter (8)  ciphertext of (splice, value), with a tag of 16 bytes
 
-AES-256-GCM, bound by its additional data to the key it is stored at and to all that stands before the ciphertext: an
-envelope moved to another key, or with its head changed, does not decrypt. Documents begin with `{`, so no plaintext
-looks like one.
+The cipher is AES-256-GCM. Its associated data is the store key and the envelope's header, so an envelope that was moved
+to another key or has a modified header does not decrypt. Documents begin with `{`, so plaintext never looks like an
+envelope.
 
-Nonces. Each process draws a salt of 124 random bits and derives its own key from it (HKDF-SHA256, RFC 5869), under
-which it counts nonces from 0: none is used twice however often snapshots encrypt everything again, where random nonces
-would end at 2^32.
+Nonces. Each process derives its own key from a salt of 124 random bits (HKDF-SHA256, RFC 5869), and counts nonces from
+0. No nonce is reused, however often snapshots re-encrypt everything. Random nonces would be limited to 2^32 messages.
 
-Failure. A key that is missing here harms only the values that need it: the transaction is applied, the envelope is kept
-in the value's place, and reading it raises `DecryptionError`, which names the key and the remedy. When the key
-comes (`rekey`), the waiting values are decrypted. A damaged envelope, or one at the wrong place, is not decrypted
-either, and says so.
+Failure. A missing key affects only the values that need it. The transaction is applied with the envelope as the value,
+and reading it raises `DecryptionError`, which names the key and the remedy. The values are decrypted when the key
+arrives (`rekey`). Reading a damaged or moved envelope also raises `DecryptionError`.
 """
 
 from __future__ import annotations
@@ -40,11 +38,11 @@ from steersman.clock import Entropy
 MAGIC: Final = b"\x00st1"
 KEY_BYTES: Final = 32
 ID_LENGTH: Final = 8  # hexadecimal digits of a key's id: for telling a handful of keys apart, not for security
-SALT_LENGTH: Final = 24  # of 36 characters each: 124 bits
+SALT_LENGTH: Final = 24  # characters from an alphabet of 36: 124 bits
 COUNTER_BYTES: Final = 8
 HEAD: Final = len(MAGIC) + ID_LENGTH + SALT_LENGTH + COUNTER_BYTES
 SPLICE_BYTES: Final = 4
-# derived keys remembered, one per process that ever encrypted; forgotten all at once beyond
+# Size of the cache of derived keys, with one key per process that ever encrypted. A full cache is cleared.
 DERIVED_LIMIT: Final = 1_000
 SCAN_BYTES: Final = 1 << 20
 DEFAULT_RESOURCES: Final = ("secrets", "jointokens")
@@ -57,7 +55,7 @@ class DecryptionError(StoreError):
 
 
 class EncryptionKey(msgspec.Struct, frozen=True):
-    """A key; its id follows from it, so that a key file cannot mix them up."""
+    """An encryption key. Its ID is derived from the secret, so a key file cannot mismatch the two."""
 
     secret: bytes
 
@@ -68,23 +66,22 @@ class EncryptionKey(msgspec.Struct, frozen=True):
 
 
 def prefixes_of(resources: Iterable[str]) -> tuple[str, ...]:
-    """The store's folders of `secrets`, `configmaps`, `widgets.example.com`, `jointokens`."""
-    found = []
+    """Return the store prefixes of resources such as `secrets`, `widgets.example.com` or `jointokens`."""
+    prefixes = []
     for resource in resources:
         plural, _, group = resource.partition(".")
-        found.append("/bootstrap/tokens/" if resource == JOIN_TOKENS else f"/{group or 'core'}/{plural}/")
+        prefixes.append("/bootstrap/tokens/" if resource == JOIN_TOKENS else f"/{group or 'core'}/{plural}/")
         if resource == "secrets":
-            found.append(CLUSTER_SECRETS)
-    return tuple(found)
+            prefixes.append(CLUSTER_SECRETS)
+    return tuple(prefixes)
 
 
 class ValueCipher:
-    """Encrypts the values under `prefixes` with the first of `keys`, decrypts those encrypted with any.
+    """Encrypts values with the first key, and decrypts values that were encrypted with any of the keys.
 
     Args:
-        keys: the first encrypts; without any, nothing is encrypted and nothing is decrypted.
-        resources: what is encrypted, as `prefixes_of` reads it; empty: nothing, but what is encrypted is still
-            decrypted.
+        keys: if empty, nothing is encrypted or decrypted.
+        resources: the resources to encrypt (see `prefixes_of`). Existing envelopes are decrypted regardless.
     """
 
     def __init__(
@@ -105,12 +102,12 @@ class ValueCipher:
         return tuple(self._keys)
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> bool:
-        """Hold these keys from now on; returns whether that changes anything."""
+        """Replace the keys, and return whether they changed."""
         fresh = {key.id: key for key in keys}
         if list(fresh) == list(self._keys):
             return False
         self._keys = fresh
-        self._derived = {known: box for known, box in self._derived.items() if known[0] in fresh}
+        self._derived = {known: aead for known, aead in self._derived.items() if known[0] in fresh}
         self.primary = next(iter(fresh), "")
         self._head = MAGIC + self.primary.encode("ascii") + self._salt
         return True
@@ -120,12 +117,12 @@ class ValueCipher:
         return bool(self.primary) and key.startswith(self._prefixes)
 
     def encrypt(self, key: str, value: bytes, splice: int = -1) -> bytes:
-        """The envelope of a value, which may still wait for its revision at `splice`."""
+        """Return the envelope of a value. `splice` is the offset at which the revision will be inserted, or -1."""
         counter = next(self._counter).to_bytes(COUNTER_BYTES, "big")
         head = self._head + counter
         plain = splice.to_bytes(SPLICE_BYTES, "big", signed=True) + value
-        box = self._box(head[len(MAGIC) : len(MAGIC) + ID_LENGTH].decode("ascii"), self._salt)
-        return head + box.encrypt(bytes(4) + counter, plain, head + key.encode())
+        aead = self._aead(head[len(MAGIC) : len(MAGIC) + ID_LENGTH].decode("ascii"), self._salt)
+        return head + aead.encrypt(bytes(4) + counter, plain, head + key.encode())
 
     def decrypt(self, key: str, envelope: bytes) -> tuple[bytes, int]:
         """The value and its splice. Raises DecryptionError."""
@@ -139,7 +136,7 @@ class ValueCipher:
             )
         salt, counter = head[len(MAGIC) + ID_LENGTH : -COUNTER_BYTES], head[-COUNTER_BYTES:]
         try:
-            plain = self._box(identity, salt).decrypt(bytes(4) + counter, encrypted, head + key.encode())
+            plain = self._aead(identity, salt).decrypt(bytes(4) + counter, encrypted, head + key.encode())
         except InvalidTag:
             raise DecryptionError(
                 f"{key} cannot be decrypted with key {identity}: the stored value is damaged, or was copied from "
@@ -148,7 +145,7 @@ class ValueCipher:
         return plain[SPLICE_BYTES:], int.from_bytes(plain[:SPLICE_BYTES], "big", signed=True)
 
     def encrypt_txn(self, txn: Txn) -> Txn:
-        """The transaction as it enters the log."""
+        """Encrypt a transaction's values for the log."""
         prefixes = self._prefixes
         for op in txn.ops:  # plain loops: nearly every transaction passes here untouched, and it costs 0.3 µs
             if op.key.startswith(prefixes):
@@ -163,7 +160,7 @@ class ValueCipher:
         return Txn(tuple(ops), txn.cause)
 
     def decrypt_txn(self, txn: Txn) -> Txn:
-        """The transaction as it is applied; values that cannot be decrypted stay encrypted."""
+        """Decrypt a transaction's values. Values that cannot be decrypted stay encrypted."""
         ops = []
         for op in txn.ops:
             if not isinstance(op, Check) and op.value is not None and is_encrypted(op.value):
@@ -177,13 +174,11 @@ class ValueCipher:
         return Txn(tuple(ops), txn.cause)
 
     def encrypt_stored(self, key: str, value: bytes) -> bytes:
-        """A value of the state as a snapshot holds it."""
+        """Encrypt a value for a snapshot, if its key is covered."""
         return self.encrypt(key, value) if value and self.covers(key) and not is_encrypted(value) else value
 
     def decrypt_stored(self, key: str, value: bytes, revision: int) -> bytes:
-        """A value of a snapshot as the state holds it, `revision` being that of its write; unchanged when it cannot
-        be decrypted.
-        """
+        """Decrypt a snapshot's value that was written at `revision`. Return it unchanged if that fails."""
         try:
             return self.read(key, value, revision)
         except DecryptionError:
@@ -196,14 +191,14 @@ class ValueCipher:
         plain, splice = self.decrypt(key, value)
         return plain if splice < 0 else b"%b%d%b" % (plain[:splice], revision, plain[splice:])
 
-    def _box(self, identity: str, salt: bytes) -> AESGCM:
-        box = self._derived.get((identity, salt))
-        if box is None:
+    def _aead(self, identity: str, salt: bytes) -> AESGCM:
+        aead = self._derived.get((identity, salt))
+        if aead is None:
             if len(self._derived) >= DERIVED_LIMIT:
                 self._derived.clear()
             derive = HKDF(hashes.SHA256(), KEY_BYTES, salt, b"steersman values")
-            box = self._derived[identity, salt] = AESGCM(derive.derive(self._keys[identity].secret))
-        return box
+            aead = self._derived[identity, salt] = AESGCM(derive.derive(self._keys[identity].secret))
+        return aead
 
 
 def is_encrypted(value: bytes | None) -> bool:
@@ -229,9 +224,9 @@ def key_ids_on_disk(folder: Path, identities: Sequence[str], skipped: str = "") 
 
     It reads every file, so call it in a thread. Raises OSError.
     """
-    wanted = {MAGIC + identity.encode("ascii"): identity for identity in identities}
+    markers = {MAGIC + identity.encode("ascii"): identity for identity in identities}
     overlap = len(MAGIC) + ID_LENGTH - 1
-    found: set[str] = set()
+    used_ids: set[str] = set()
     for path in sorted(folder.rglob("*")):
         try:
             if not path.is_file() or path.parent.name == skipped:
@@ -240,23 +235,23 @@ def key_ids_on_disk(folder: Path, identities: Sequence[str], skipped: str = "") 
                 tail = b""
                 while block := file.read(SCAN_BYTES):
                     block = tail + block
-                    found.update(identity for mark, identity in wanted.items() if mark in block)
+                    used_ids.update(identity for marker, identity in markers.items() if marker in block)
                     tail = block[-overlap:]
         except FileNotFoundError:
             continue  # compacted meanwhile
-    return found
+    return used_ids
 
 
-def require_decrypted(kvs: Iterable[KeyValue | None], decrypted: Callable[[str, bytes], object]) -> None:
-    """Raise what `decrypted` (`ValueCipher.decrypt`) says of the first value that is still encrypted."""
+def require_decrypted(kvs: Iterable[KeyValue | None], decrypt: Callable[[str, bytes], object]) -> None:
+    """Call `decrypt` (`ValueCipher.decrypt`) on values that are still encrypted, to raise its DecryptionError."""
     for kv in kvs:
         if kv is not None and is_encrypted(kv.value):
-            decrypted(kv.key, kv.value)
+            decrypt(kv.key, kv.value)
 
 
-def require_decrypted_events(events: Iterable[Event], decrypted: Callable[[str, bytes], object]) -> None:
+def require_decrypted_events(events: Iterable[Event], decrypt: Callable[[str, bytes], object]) -> None:
     """As `require_decrypted`, for a watch's events."""
     for event in events:
         if event.value is not None and is_encrypted(event.value):
-            decrypted(event.key, event.value)
-        require_decrypted((event.previous,), decrypted)
+            decrypt(event.key, event.value)
+        require_decrypted((event.previous,), decrypt)

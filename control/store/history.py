@@ -1,7 +1,7 @@
 """The history of changes: a key's revisions with their authors and causes, and the revision that was current at a time.
 
-All of it is read from the state machine's version chains and list of changes; nothing is kept twice. What the history
-budget has forgotten is gone: `oldest` says from where on the answers are whole.
+Everything is read from the state machine's version chains and change list, so nothing is stored twice. The history is
+complete from revision `oldest`. Earlier revisions were compacted.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class PastWrite(msgspec.Struct, frozen=True, gc=False):
 
 
 class History:
-    """The past of one state."""
+    """Read access to the past revisions of a store."""
 
     def __init__(self, state: Mvcc) -> None:
         self._state = state
@@ -37,30 +37,28 @@ class History:
         return self._state.compacted + 1
 
     def of(self, key: str, limit: int = 0) -> list[PastWrite]:
-        """A key's writes, newest first, at most `limit` (0: all that is kept); a removed key's too, while
-        remembered.
-        """
-        found: list[PastWrite] = []
+        """Return a key's writes, newest first, up to `limit` (0: all). This also works for a deleted key."""
+        writes: list[PastWrite] = []
         version = self._state.version(key)
-        while version is not None and not (limit and len(found) == limit):
-            found.append(PastWrite(version.kv, version.deleted, version.cause, to_datetime(version.time)))
+        while version is not None and not (limit and len(writes) == limit):
+            writes.append(PastWrite(version.kv, version.deleted, version.cause, to_datetime(version.time)))
             version = version.previous
-        return found
+        return writes
 
     def get(self, key: str, revision: int = 0) -> KeyValue | None:
         """A key's state at a revision (0: the newest). Raises CompactedError, FutureRevisionError."""
         return self._state.get(key, revision)
 
     def range(self, prefix: str, revision: int = 0, *, limit: int = 0, after: str = "") -> Range:
-        """The keys under a prefix at a revision, in order. Raises likewise."""
+        """The keys under a prefix at a revision, in order. Raises CompactedError, FutureRevisionError."""
         return self._state.range(prefix, revision=revision, limit=limit, after=after)
 
     def cause_of(self, revision: int) -> tuple[Cause, dt.datetime, tuple[str, ...]]:
-        """Why a revision came about, when, and which keys it changed.
+        """Return a revision's cause, its time, and the keys that it changed.
 
         Raises:
-            CompactedError: it is forgotten.
-            KeyError: it has not happened here.
+            CompactedError: the revision was compacted.
+            KeyError: this store has no such revision.
         """
         changes = self._state.changes(revision - 1, 1)
         if not changes or not changes[0]:
@@ -68,27 +66,26 @@ class History:
         versions = changes[0]
         return versions[0].cause, to_datetime(versions[0].time), tuple(version.kv.key for version in versions)
 
-    def search(self, after: int, most: int, wanted: Callable[[int, Cause], bool]) -> tuple[int, list[int]]:
-        """Which of the next `most` revisions after one are wanted, by revision and cause, each asked in its order.
+    def search(self, after: int, limit: int, predicate: Callable[[int, Cause], bool]) -> tuple[int, list[int]]:
+        """Test up to `limit` revisions after `after` with `predicate`, in order, skipping compacted revisions.
 
-        Returns where the search ended, too: 0 at the newest. What is forgotten is passed over.
+        Return the revision at which to continue (0 at the end of the history) and the matching revisions.
         """
         after = max(after, self._state.compacted)
-        found, changes = [], self._state.changes(after, most)
+        matches, changes = [], self._state.changes(after, limit)
         for versions in changes:
             if versions:  # on etcd, a revision may have changed nothing here
                 revision = versions[0].kv.mod_revision
-                if wanted(revision, versions[0].cause):
-                    found.append(revision)
-        return (after + len(changes) if len(changes) == most else 0), found
+                if predicate(revision, versions[0].cause):
+                    matches.append(revision)
+        return (after + len(changes) if len(changes) == limit else 0), matches
 
-    def part(self, after: int, shown: Callable[[str, bytes], bytes]) -> Iterator[bytes]:
-        """The state at a revision and every write after it, as a snapshot; `shown` turns a key's value into what is
-        included.
+    def part(self, after: int, transform: Callable[[str, bytes], bytes]) -> Iterator[bytes]:
+        """Return a snapshot of the state at a revision and of all later writes. Raises CompactedError.
 
-        Raises CompactedError.
+        `transform` receives each key and value, and returns the value to include.
         """
-        return self._state.snapshot(shown, after)
+        return self._state.snapshot(transform, after)
 
     @property
     def since(self) -> dt.datetime | None:
@@ -107,16 +104,16 @@ class History:
         """
         state = self._state
 
-        def written(revision: int) -> tuple[int, int]:
+        def last_write(revision: int) -> tuple[int, int]:
             """Time and revision of the last write up to a revision: on etcd, revisions may change nothing here."""
-            for one in range(revision, state.compacted, -1):
-                for versions in filter(None, state.changes(one - 1, 1)):
-                    return versions[0].time, one
+            for candidate in range(revision, state.compacted, -1):
+                for versions in filter(None, state.changes(candidate - 1, 1)):
+                    return versions[0].time, candidate
             return 0, 0
 
-        kept = range(state.compacted + 1, state.revision + 1)
-        before = bisect_right(kept, int(when.timestamp() * 1000), key=lambda revision: written(revision)[0])
-        _, found = written(state.compacted + before)
-        if not found and state.compacted:
+        retained = range(state.compacted + 1, state.revision + 1)
+        before = bisect_right(retained, int(when.timestamp() * 1000), key=lambda revision: last_write(revision)[0])
+        _, write_revision = last_write(state.compacted + before)
+        if not write_revision and state.compacted:
             raise state.forgotten(state.compacted)
-        return found
+        return write_revision

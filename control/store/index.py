@@ -3,7 +3,7 @@
 Mechanism. A resource has indexes from its first lookup on; one that nobody looks up costs neither time nor memory,
 however often it is written. From then on a write only notes its key as *stale*, one set insertion, and the next lookup
 decodes the stale documents (a partial decode of the few members below, about 3 µs each), so ten writes between two
-lookups cost one decode. `refresh` lets an idle moment do that work in slices, `catch_up` a reader that is about to look.
+lookups cost one decode. `refresh` does that work in slices while idle, and `catch_up` does it ahead of a lookup.
 
 Invariant: `lookup` answers as of the state that `read` reads. Keys whose value is not a JSON document with metadata are
 in no index. The index only needs `read`, `keys`, `mark` and `reset`: a mirror of an external store, fed by a watch, can
@@ -59,25 +59,25 @@ class _Status(_Part):
     pod_ip: str | None = msgspec.field(default=None, name="podIP")
 
 
-class _Plain(_Part):
+class _Object(_Part):
     metadata: _Metadata
 
 
-class _Pod(_Plain):
+class _Pod(_Object):
     spec: _Spec | None = None
     status: _Status | None = None
 
 
-class _Namespace(_Plain):
+class _Namespace(_Object):
     status: _Status | None = None
 
 
-class _Event(_Plain):
+class _Event(_Object):
     involved_object: _Owner | None = None
 
 
-_plain = msgspec.json.Decoder(_Plain)
-_decoders: dict[str, msgspec.json.Decoder[_Plain]] = {
+_default_decoder = msgspec.json.Decoder(_Object)
+_decoders: dict[str, msgspec.json.Decoder[_Object]] = {
     "/core/pods/": msgspec.json.Decoder(_Pod),
     "/core/namespaces/": msgspec.json.Decoder(_Namespace),
     "/core/events/": msgspec.json.Decoder(_Event),
@@ -112,11 +112,11 @@ class Index:
             resource_index.stale.add(key)
 
     def reset(self) -> None:
-        """Start again: the state was replaced."""
+        """Mark all keys as stale, because the state was replaced."""
         for resource in self._resources:
-            self._resources[resource] = self._unread(resource)
+            self._resources[resource] = self._stale_index(resource)
 
-    def _unread(self, resource: str) -> _ResourceIndex:
+    def _stale_index(self, resource: str) -> _ResourceIndex:
         resource_index = _ResourceIndex()
         resource_index.stale.update(self._keys(resource))
         return resource_index
@@ -132,39 +132,37 @@ class Index:
         if index not in get_args(IndexName):
             raise ValueError(f"unknown index {index!r}: choose one of {', '.join(get_args(IndexName))}")
         resource = resource_of(prefix)
-        resource_index = self._of(resource)
-        self._freshen(resource, resource_index, len(resource_index.stale))
-        found = resource_index.keys.get((index, value))
-        if found is None:
+        resource_index = self._index_for(resource)
+        self._reindex(resource, resource_index, len(resource_index.stale))
+        matches = resource_index.keys.get((index, value))
+        if matches is None:
             return []
-        if isinstance(found, str):
-            return [found] if found.startswith(prefix) and found > after else []
-        return list(islice(found.under(prefix, after), limit or None))
+        if isinstance(matches, str):
+            return [matches] if matches.startswith(prefix) and matches > after else []
+        return list(islice(matches.under(prefix, after), limit or None))
 
     def catch_up(self, resource: str, limit: int) -> int:
         """Bring up to `limit` stale keys of a resource into its indexes; return how many stay stale."""
-        resource_index = self._of(resource)
-        self._freshen(resource, resource_index, limit)
+        resource_index = self._index_for(resource)
+        self._reindex(resource, resource_index, limit)
         return len(resource_index.stale)
 
-    def _of(self, resource: str) -> _ResourceIndex:
+    def _index_for(self, resource: str) -> _ResourceIndex:
         if resource not in self._resources:
-            self._resources[resource] = self._unread(resource)
+            self._resources[resource] = self._stale_index(resource)
         return self._resources[resource]
 
     def refresh(self, limit: int) -> int:
-        """Bring up to `limit` stale keys of resources that are looked up into their indexes; return how many stay
-        stale.
-        """
+        """Reindex up to `limit` stale keys of all indexed resources. Return the number that remain stale."""
         left = 0
         for resource, resource_index in self._resources.items():
-            limit -= self._freshen(resource, resource_index, max(limit, 0))
+            limit -= self._reindex(resource, resource_index, max(limit, 0))
             left += len(resource_index.stale)
         return left
 
-    def _freshen(self, resource: str, resource_index: _ResourceIndex, limit: int) -> int:
+    def _reindex(self, resource: str, resource_index: _ResourceIndex, limit: int) -> int:
         done = 0
-        decoder = _decoders.get(resource, _plain)
+        decoder = _decoders.get(resource, _default_decoder)
         while done < limit and resource_index.stale:
             key = resource_index.stale.pop()
             kv = self._read(key)
@@ -179,7 +177,7 @@ def resource_of(key: str) -> str:
     return key[: second + 1] if second > 0 else key
 
 
-def _terms(decoder: msgspec.json.Decoder[_Plain], value: bytes) -> tuple[Term, ...]:
+def _terms(decoder: msgspec.json.Decoder[_Object], value: bytes) -> tuple[Term, ...]:
     try:
         document = decoder.decode(value)
     except msgspec.MsgspecError:
@@ -211,13 +209,13 @@ def _replace(resource_index: _ResourceIndex, key: str, terms: tuple[Term, ...]) 
         return
     keys = resource_index.keys
     for term in set(before).difference(terms):
-        found = keys[term]
-        if isinstance(found, str):
+        matches = keys[term]
+        if isinstance(matches, str):
             del keys[term]
         else:
-            found.discard(key)
-            if len(found) == 1:
-                keys[term] = next(found.under(""))
+            matches.discard(key)
+            if len(matches) == 1:
+                keys[term] = next(matches.under(""))
     for term in set(terms).difference(before):
         others = keys.get(term)
         if others is None:

@@ -1,16 +1,14 @@
 """Creates a new cluster in a data directory, from a snapshot file or from the log of a cluster that lost quorum.
 
-After the loss of a majority nothing can be committed, and no rule of Raft can bring it back: somebody must decide that
-the lost members stay lost. What can be done without that decision is done first, and changes nothing: `inspect` reads a
-member's log, `most_advanced` picks among several the one that would win an election, `assess` says what is safe, what
-is kept and what may be lost. Then `begin` makes a folder from which a member starts as the first of a new cluster: one
-snapshot, no log, and a new cluster id, by which the old members' messages are refused should they come back
-(`control.raft.servicer`).
+Raft cannot recover from the loss of a majority: an administrator must decide that the lost members will not return.
+The first steps change nothing. `inspect` reads a member's log, `most_advanced` picks the log that would win an election,
+and `assess` reports which writes are safe, kept or possibly lost. Then `begin` writes the data directory of a new
+cluster: one snapshot, no entries, and a new cluster ID. The new ID ensures that messages from the old members are
+rejected if they return (`control.raft.servicer`).
 
-What is certain. An acknowledged write is on a majority of the voters. Of V voters with majorities of M, any V - M + 1
-logs have every acknowledged write in at least one of them, and then the most advanced has it too (the argument of
-leader completeness, paper §5.4.3). With fewer logs, only what the log itself knows to be committed is certain to be all
-there is up to that point.
+Guarantee. Every acknowledged write is stored on a majority M of the V voters. So among any V - M + 1 logs, the most
+advanced contains all acknowledged writes (leader completeness, Raft paper §5.4.3). With fewer logs, a log is known to be
+complete only up to its commit index.
 
 Entries beyond the known commit index are kept: some of them were acknowledged, and there is no telling which. A write
 whose client got an uncertain outcome may therefore turn out to have happened.
@@ -50,7 +48,7 @@ MAX_LISTED_WRITES: Final = 20  # uncommitted writes that are listed one by one
 
 
 class RecoveryError(Exception):
-    """It cannot be done; the message says why and what to do."""
+    """Recovery is not possible. The message says why and what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +63,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class InspectedLog:
-    """What a member's data folder holds."""
+    """A summary of a member's Raft log, and the state that results from it."""
 
     data_dir: Path
     membership: Membership
@@ -105,7 +103,7 @@ class _ReadOnlyFile(OsFile):
 
 
 class ReadOnlyFiles:
-    """A folder that is looked at and not touched; new files are in memory only."""
+    """A read-only view of a directory. New files exist only in memory."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -208,19 +206,17 @@ def inspect(data_dir: Path) -> InspectedLog:
     )
 
 
-def most_advanced(found: Sequence[InspectedLog]) -> InspectedLog:
+def most_advanced(logs: Sequence[InspectedLog]) -> InspectedLog:
     """The log that would win an election among these. Raises RecoveryError when they are of several clusters."""
-    clusters = {one.membership.cluster_id for one in found}
+    clusters = {log.membership.cluster_id for log in logs}
     if len(clusters) > 1:
-        folders = ", ".join(f"{one.data_dir} of {one.membership.cluster_id}" for one in found)
+        folders = ", ".join(f"{log.data_dir} of {log.membership.cluster_id}" for log in logs)
         raise RecoveryError(f"these directories belong to different clusters: {folders}")
-    return max(found, key=lambda one: (one.last_term, one.last_index))
+    return max(logs, key=lambda log: (log.last_term, log.last_index))
 
 
 def assess(chosen: InspectedLog, looked_at: int) -> list[str]:
-    """What is safe, what is kept, and what may be lost, when `chosen` is picked out of so many logs; one sentence
-    each.
-    """
+    """Return a report of the writes that are safe, kept or possibly lost. `looked_at` is the number of logs."""
     voters = len(chosen.voters)
     majority = voters // 2 + 1
     were = "log was" if looked_at == 1 else "logs were"
@@ -263,7 +259,7 @@ def assess(chosen: InspectedLog, looked_at: int) -> list[str]:
 
 
 def new_cluster_id(token: str, members: Iterable[tuple[str, str]], content: str) -> str:
-    """The id of a cluster that several members begin alike, each by itself: of the same members, token and content."""
+    """Derive a cluster ID, so that members that restore the same snapshot independently get the same ID."""
     return sha256(repr((token, sorted(members), content)).encode()).hexdigest()[:16]
 
 

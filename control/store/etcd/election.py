@@ -8,8 +8,8 @@ The fence is the mod_revision of the leader's key. Every transaction of the lead
 write of a member that was deposed, paused or cut off fails, whatever that member believes and however late the write
 arrives. `refence` writes the key again: what was sent before can then no longer be applied, and its outcome is final.
 
-Clocks decide nothing about writes. They only end a leader's other work (controllers, sessions) before its successor's
-begins: the lease counts from before the renewal was sent, and etcd counts from after it.
+Writes never depend on clocks. Clocks only stop a leader's other work (controllers, sessions) before its successor
+starts: the member counts its lease from before it sent the renewal, and etcd counts from after that.
 
 The term is the revision at which the leadership began; it only grows.
 """
@@ -37,13 +37,13 @@ log = logging.getLogger("control.store.etcd")
 LEASE_S: Final = 5  # a dead leader is replaced after this long; etcd's own elections, one to three seconds, must fit in
 RENEW_S: Final = LEASE_S / 5  # several may be lost
 RETRY_S: Final = 0.2
-# Without news for this long, what is known is read again: a watch may have fallen silent without an error.
+# The keys are read again after this long without events, because a watch can stall without an error.
 RESYNC_S: Final = 5.0
 TRANSFER_S: Final = 5.0  # how long a hand-over may take to be seen
 
 
 class Presence(msgspec.Struct, frozen=True):
-    """A running member, as it says."""
+    """The value of a running member's key."""
 
     name: str
     address: str
@@ -63,7 +63,7 @@ _leader = msgspec.json.Decoder(Leader)
 
 
 class Election:
-    """One member's part.
+    """One member's participation in the leader election.
 
     Args:
         caught_up: waits until this member has every write acknowledged before; leadership begins after it.
@@ -87,27 +87,26 @@ class Election:
         self._lease = 0
         self._alive_until = 0.0  # by the monotonic clock
         self._key: tuple[int, Leader] | None = None  # the leader's key: mod_revision and value
-        self._returning = True  # until the first look: a leader's key of this name is from an earlier run
+        self._first_read = True  # before the first read, a leader key with this member's name is from an earlier run
         self._state = LeaderState("", 0, is_self=False)
         self._changed = asyncio.Event()
         self.members: dict[str, Presence] = {}
         self.fence = 0  # while leading: what transactions compare
         self.problem = "etcd has not responded yet"
 
-    # What is known
+    # State
 
     @property
     def state(self) -> LeaderState:
-        """Who leads."""
         return self._state
 
     @property
     def is_leader(self) -> bool:
-        """Whether this member leads, and its lease, as it counts, goes on."""
+        """Whether this member is the leader and its lease has not expired by its own clock."""
         return self._state.is_self and self._clock.monotonic() < self._alive_until
 
     async def follow(self) -> AsyncIterator[LeaderState]:
-        """The present state at once, then every change."""
+        """Yield the current leader state, then every change."""
         last: LeaderState | None = None
         while True:
             while self._state == last:
@@ -121,7 +120,7 @@ class Election:
             changed, self._changed = self._changed, asyncio.Event()
             changed.set()
 
-    # Taking part
+    # Participation
 
     async def run(self) -> None:
         """Take part until cancelled."""
@@ -155,18 +154,18 @@ class Election:
         grant = await self._client.grant(LEASE_S)
         self._lease = grant.ID
         self._alive_until = sent_at + grant.TTL
-        parts = [asyncio.ensure_future(self._keep(grant.ID)), asyncio.ensure_future(self._take_part())]
+        tasks = [asyncio.ensure_future(self._renew_lease(grant.ID)), asyncio.ensure_future(self._watch_keys())]
         try:
-            await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
-            for part in parts:
-                if part.done():
-                    part.result()
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in tasks:
+                if task.done():
+                    task.result()
         finally:
-            for part in parts:
-                part.cancel()
-            await asyncio.gather(*parts, return_exceptions=True)
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _keep(self, lease: int) -> None:
+    async def _renew_lease(self, lease: int) -> None:
         """Renew the lease until it ends. Raises EtcdError then."""
         pause = RENEW_S
         while True:
@@ -188,38 +187,38 @@ class Election:
             self._alive_until = sent_at + ttl
             self.problem = ""
 
-    async def _take_part(self) -> None:
+    async def _watch_keys(self) -> None:
         control = self._layout.control
         presence = msgspec.json.encode(Presence(self._name, self._address, self._lease))
         put = rpc.PutRequest(key=self._layout.member(self._name), value=presence, lease=self._lease)
         await self._client.read(rpc.TxnRequest(success=[rpc.RequestOp(request_put=put)]))
         while True:
             try:
-                found = await self._client.range(rpc.RangeRequest(key=control, range_end=end_of(control)))
+                listing = await self._client.range(rpc.RangeRequest(key=control, range_end=end_of(control)))
                 self.members.clear()
                 self._key = None
-                for kv in found.kvs:
-                    self._note(kv.key, kv.value, kv.mod_revision)
-                await self._act()
-                async with self._client.watch(control, end_of(control), found.header.revision + 1) as following:
+                for kv in listing.kvs:
+                    self._update_key(kv.key, kv.value, kv.mod_revision)
+                await self._reconcile()
+                async with self._client.watch(control, end_of(control), listing.header.revision + 1) as next_response:
                     while True:
                         try:
                             async with asyncio.timeout(RESYNC_S):
-                                response = await following()
+                                response = await next_response()
                         except TimeoutError:
-                            break  # nothing changed, or the watch fell silent: look
+                            break  # nothing changed, or the watch stalled: read the keys again
                         if response.canceled:
                             break
                         for event in response.events:
                             value = event.kv.value if event.type == event.PUT else None
-                            self._note(event.kv.key, value, event.kv.mod_revision)
+                            self._update_key(event.kv.key, value, event.kv.mod_revision)
                         if response.events:
-                            await self._act()
-            except (EtcdUnsureError, NoLeaderError) as error:  # what is known is read again, under the same lease
+                            await self._reconcile()
+            except (EtcdUnsureError, NoLeaderError) as error:  # read the keys again, under the same lease
                 self.problem = str(error)
                 await asyncio.sleep(RETRY_S)
 
-    def _note(self, key: bytes, value: bytes | None, revision: int) -> None:
+    def _update_key(self, key: bytes, value: bytes | None, revision: int) -> None:
         if key == self._layout.leader:
             self._key = None if value is None else (revision, _leader.decode(value))
         elif key.startswith(self._layout.members):
@@ -229,16 +228,16 @@ class Election:
             else:
                 self.members[name] = _presence.decode(value)
 
-    async def _act(self) -> None:
-        """Do what the leader's key asks for: try to lead, begin to lead, or follow."""
-        returning, self._returning = self._returning, False
+    async def _reconcile(self) -> None:
+        """Campaign, start leading or follow, depending on the leader key."""
+        first_read, self._first_read = self._first_read, False
         if self._key is None:
             self._step_down()
             await self._campaign(0)
             return
         revision, leader = self._key
         if leader.lease != self._lease:
-            if returning and leader.name == self._name:
+            if first_read and leader.name == self._name:
                 await self._campaign(revision)
                 return
             self.fence = 0
@@ -251,23 +250,23 @@ class Election:
             self._publish(LeaderState(self._name, leader.since or revision, is_self=True))
         self.problem = ""
 
-    async def _campaign(self, over: int) -> None:
-        """Write the leader's key if it still has revision `over` (0: does not exist); the watch shows who won."""
-        await self._write(over, Leader(self._name, self._lease))
+    async def _campaign(self, expected_revision: int) -> None:
+        """Try to take the leader key, if it is at `expected_revision` (0: absent). The watch shows who won."""
+        await self._write(expected_revision, Leader(self._name, self._lease))
 
-    async def _write(self, over: int, leader: Leader) -> int:
-        """Write the leader's key over revision `over`; returns the new revision, 0 when it was not the present one.
+    async def _write(self, expected_revision: int, leader: Leader) -> int:
+        """Write the leader key if it is at `expected_revision`. Return the new revision, or 0 on a conflict.
 
         Without a lease (this member is stopping) the key is removed instead: it would outlive its writer.
         """
         key = self._layout.leader
-        compare = rpc.Compare(target=rpc.Compare.MOD, key=key, mod_revision=over)
+        compare = rpc.Compare(target=rpc.Compare.MOD, key=key, mod_revision=expected_revision)
         put = rpc.PutRequest(key=key, value=msgspec.json.encode(leader), lease=leader.lease)
         op = rpc.RequestOp(request_put=put)
         if not leader.lease:
             op = rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key))
-        answer = await self._client.txn(rpc.TxnRequest(compare=[compare], success=[op]))
-        return answer.header.revision if answer.succeeded else 0
+        response = await self._client.txn(rpc.TxnRequest(compare=[compare], success=[op]))
+        return response.header.revision if response.succeeded else 0
 
     # The fence
 
@@ -294,13 +293,13 @@ class Election:
             return
 
     async def _recover_fence(self, fence: int) -> None:
-        """The key was not of `fence`: an earlier try of `refence` may have gone through, or another leads."""
-        found = await self._client.range(rpc.RangeRequest(key=self._layout.leader))
-        leader = _leader.decode(found.kvs[0].value) if found.kvs else None
+        """Handle a leader key that is not at `fence`: an earlier `refence` succeeded, or another member leads."""
+        listing = await self._client.range(rpc.RangeRequest(key=self._layout.leader))
+        leader = _leader.decode(listing.kvs[0].value) if listing.kvs else None
         if self.fence != fence:
             return
         if leader is not None and leader.lease == self._lease:
-            self.fence = found.kvs[0].mod_revision
+            self.fence = listing.kvs[0].mod_revision
         else:
             self._step_down()
 
@@ -316,13 +315,13 @@ class Election:
             raise NotLeaderError("this member is not the leader", leader=self._state.leader)
         if to == self._name:
             return
-        heir = self.members.get(to)
-        if heir is None:
+        successor = self.members.get(to)
+        if successor is None:
             raise MembershipError(
                 f"{to} is not running: start it first. Running members: {', '.join(sorted(self.members))}"
             )
         try:
-            if not await self._write(self.fence, Leader(heir.name, heir.lease)):
+            if not await self._write(self.fence, Leader(successor.name, successor.lease)):
                 raise NotLeaderError("this member is no longer the leader", leader=self._state.leader)
         except EtcdRefusedError:
             raise MembershipError(f"{to} has just stopped: choose another member") from None

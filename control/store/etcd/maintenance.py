@@ -1,20 +1,17 @@
-"""Maintenance of etcd itself: encrypting values with a new key, compaction, defragmentation, and the state of its
-members.
+"""Maintenance of etcd: re-encryption with a new key, compaction, defragmentation and member status.
 
-A rotation of keys (`control/api/cluster/encryption`) has the embedded store rewrite its disk. On etcd the disks are
-etcd's, so the leader writes every value that another key encrypted again: as a transaction that expects the revision it
-read, through the store's own `commit`, so that nobody's write is lost and a deposed leader changes nothing. The objects
-get new revisions by it. Then etcd is compacted to that point, and each of its members defragmented, one after the
-other: its pages hold nothing of the old key then.
+During a key rotation (`control/api/cluster/encryption`), the leader rewrites every value that was encrypted with
+another key, which gives those objects new revisions. Each rewrite is a compare-and-put through the store's `commit`, so
+no concurrent write is lost and a deposed leader changes nothing. Then etcd is compacted and its members are
+defragmented one at a time, which removes the old ciphertext from its database files.
 
-What needs a key is looked up, not calculated: every value that is there, and, as etcd's history holds what was
-replaced, its compaction must have passed the revision at which the key was found unused. With `compaction=off` that
-waits until something else compacts.
+A key is unused only if no current value needs it, and etcd was compacted past the revision at which that was first
+seen, because etcd's history contains the replaced values. With `compaction=off`, this waits for an external compaction.
 
-Not reached: etcd's own log and snapshots keep what they hold until etcd removes them (its last five of each), and so do
-its backups.
+Old ciphertext remains in etcd's backups, and in its WAL files and snapshots until etcd removes them (it keeps five of
+each).
 
-Failure. What etcd refuses is raised as StoreError; every step may be done again.
+Errors from etcd are raised as StoreError. Every step can be repeated.
 """
 
 from __future__ import annotations
@@ -55,11 +52,11 @@ class EtcdServer:
 
 
 class EtcdMaintenance:
-    """What one member of the control plane does for etcd.
+    """Runs etcd maintenance from one control plane member.
 
     Args:
         compact: whether it may compact (`EtcdAddress.compact`).
-        commit: the store's.
+        commit: the store's commit function.
         leads: whether this member leads.
     """
 
@@ -76,30 +73,26 @@ class EtcdMaintenance:
         self._may_compact = compact
         self._commit = commit
         self._leads = leads
-        self._gone: dict[str, int] = {}  # key's id -> revision at which it was first found unused
+        self._unused_since: dict[str, int] = {}  # key's id -> revision at which it was first found unused
 
     async def key_ids(self, identities: Sequence[str]) -> set[str]:
-        """Which of these keys anything in etcd still needs, its history included. Reads all of it. Raises
-        StoreError.
-        """
-        found: set[str] = set()
+        """Return those of the keys that etcd's data or history still needs. Reads all values. Raises StoreError."""
+        in_use: set[str] = set()
         newest = 0
         async for page, revision in self._pages(self._layout.store):
-            found.update(mark for kv in page for mark in _marks(kv, self._layout))
+            in_use.update(mark for kv in page for mark in _key_ids_of(kv, self._layout))
             newest = revision
-        needed = found.intersection(identities)
-        for identity in set(identities) - found:
-            gone = self._gone.setdefault(identity, newest)
-            if not await self._compacted(gone):
+        needed = in_use.intersection(identities)
+        for identity in set(identities) - in_use:
+            unused_since = self._unused_since.setdefault(identity, newest)
+            if not await self._compacted(unused_since):
                 needed.add(identity)
-        for identity in found:
-            self._gone.pop(identity, None)
+        for identity in in_use:
+            self._unused_since.pop(identity, None)
         return needed
 
     async def rewrite(self) -> None:
-        """Leave nothing in etcd but what is encrypted with the present key; only the leader writes and defragments.
-        Raises StoreError.
-        """
+        """Re-encrypt all values with the current key. Only the leader writes and defragments. Raises StoreError."""
         cipher = self._layout.cipher
         if cipher is None:
             return
@@ -109,7 +102,7 @@ class EtcdMaintenance:
             if txns and not self._leads():
                 return  # the leader does it; this member looks again
             for first in range(0, len(txns), REWRITTEN_AT_ONCE):
-                # One that is refused was written meanwhile, with the present key.
+                # A conflict means that the value was written in the meantime, with the current key.
                 await self._commit(txns[first : first + REWRITTEN_AT_ONCE])
             written += len(txns)
         if not self._may_compact:
@@ -130,12 +123,12 @@ class EtcdMaintenance:
             log.info("re-encrypted %d values with key %s and defragmented etcd", written, cipher.primary)
 
     async def defragment(self) -> None:
-        """Have every member of etcd rewrite its file, one after the other: each serves nobody meanwhile."""
+        """Defragment the etcd members one at a time, because each is unavailable meanwhile."""
         for endpoint in self._client.endpoints:
             await self._client.defragment(endpoint)
 
     async def servers(self) -> list[EtcdServer]:
-        """The members of etcd, as they say themselves. Raises EtcdError when none answers."""
+        """Return the status of each etcd member. Raises EtcdError if none responds."""
         listed = (await self._client.member_list()).members
         states: dict[str, tuple[rpc.StatusResponse | None, str]] = {}
         for endpoint in self._client.endpoints:
@@ -155,7 +148,7 @@ class EtcdMaintenance:
         return Txn((Put(name, plain, splice, expect=kv.mod_revision),), Cause(kv.mod_revision, ACTOR))
 
     async def _compacted(self, revision: int) -> bool:
-        """Whether etcd has forgotten what was before `revision`."""
+        """Whether etcd has compacted the revisions before `revision`."""
         try:
             await self._client.range(rpc.RangeRequest(key=self._layout.record, revision=revision - 1, count_only=True))
         except EtcdRefusedError as error:
@@ -175,8 +168,8 @@ class EtcdMaintenance:
             key = page.kvs[-1].key + b"\0"
 
 
-def _marks(kv: mvcc_pb2.KeyValue, layout: Layout) -> list[str]:
-    """The keys that a value of etcd needs."""
+def _key_ids_of(kv: mvcc_pb2.KeyValue, layout: Layout) -> list[str]:
+    """Return the IDs of the encryption keys that an etcd value needs."""
     if kv.key == layout.record:
         return [key_id(removed.value) for removed in decode_record(kv.value).removed if is_encrypted(removed.value)]
     if layout.name(kv.key) is None:

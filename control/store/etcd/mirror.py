@@ -1,17 +1,15 @@
 """An in-memory copy of the state in etcd, which serves reads, watches and indexes.
 
-Mechanism. `Mirror` is the state machine of the embedded store, moved by what etcd did instead of by commands: so
-history, watches and indexes are the same code and behave the same. Revisions are etcd's; those at which this store did
-not change are empty places in the history.
+Mechanism. `Mirror` is the embedded store's state machine, driven by etcd's events instead of commands, so history,
+watches and indexes share their code. It uses etcd's revisions. A revision that did not change this store is empty.
 
-`Follower` loads it and keeps it current by one watch over everything. Loading begins where etcd was last compacted (or
-where the store began) and replays what happened since, so a member that starts has the history that the others have;
-it takes the place of the old state only when it has reached what was newest when loading began. etcd delivers each
-revision's events together and in order, so the mirror moves from revision to revision as a whole.
+`Follower` loads the mirror and updates it with a single watch. Loading replays all events since etcd's last compaction
+(or since the store was created), so a new member has the same history as the others. The loaded state replaces the old
+one only after it has caught up. etcd delivers each revision's events together and in order, so revisions are atomic.
 
-Failure. A broken watch goes on from where it was, on the next etcd member. When etcd was compacted beyond that, the
-state is reloaded, and watchers learn from the history that is left whether they missed something. A watch that is
-alive but stuck is given up by a caller that waits for a revision in vain (`restart_watch`).
+Failure. A broken watch resumes on the next etcd member. If etcd was compacted past its position, the state is reloaded,
+and the remaining history shows whether a watcher missed events. A stalled watch is restarted when a caller times out
+waiting for a revision (`restart_watch`).
 """
 
 from __future__ import annotations
@@ -51,7 +49,7 @@ log = logging.getLogger("control.store.etcd")
 PAGE: Final = 1000  # keys asked for at once while loading: 1 MB of documents
 RETRY_S: Final = 0.2  # before a broken watch is opened again: an etcd election takes about a second
 DECODE_RETRY_S: Final = 5.0  # before trying again when etcd's content cannot be understood
-STUCK_WATCH_S: Final = 1.0  # a revision known to be committed that the watch does not bring in this time: it is stuck
+STUCK_WATCH_S: Final = 1.0  # a watch counts as stalled if it does not deliver a committed revision in this time
 
 EXTERNAL_CAUSE: Final = Cause(0, "etcd")  # of changes that no member made
 
@@ -66,7 +64,7 @@ class WrittenKey(NamedTuple):
 
 
 class Revision(NamedTuple):
-    """What one revision of etcd did to the store."""
+    """The changes to the store in one etcd revision."""
 
     number: int
     record: TxnRecord | None
@@ -74,7 +72,7 @@ class Revision(NamedTuple):
 
 
 class Mirror(Mvcc):
-    """The state machine, moved by etcd's revisions."""
+    """The store's state machine, driven by etcd's revisions."""
 
     def __init__(self, budget: Budget | None = None) -> None:
         super().__init__(budget)
@@ -90,30 +88,32 @@ class Mirror(Mvcc):
         self.revision = self.compacted = revision
 
     def begin(self, revision: int) -> None:
-        """Begin with nothing as of `revision`, before which there was nothing either."""
+        """Start with an empty state and an empty history at `revision`."""
         self._skip_to(revision + 1)
         self.revision = revision
 
-    def advance(self, done: Revision) -> list[str]:
+    def advance(self, revision: Revision) -> list[str]:
         """Follow one revision; returns the keys that changed."""
-        self._skip_to(done.number)
-        record = done.record
+        self._skip_to(revision.number)
+        record = revision.record
         if record is not None:
             self.time = max(self.time, record.time)
         last = {} if record is None else {removed.key: removed for removed in record.removed}
-        digits = b"%d" % done.number
+        digits = b"%d" % revision.number
         changed: list[Version] = []
-        for change in done.changes:
+        for change in revision.changes:
             if isinstance(change, str):
                 state = last.get(change, RemovedKey(change, b"", -1))
                 op = Delete(change, None, state.value, state.splice)
-                tombstone = self._delete(op, done.number, digits, EXTERNAL_CAUSE if record is None else record.cause)
+                tombstone = self._delete(
+                    op, revision.number, digits, EXTERNAL_CAUSE if record is None else record.cause
+                )
                 if tombstone is not None:
                     changed.append(tombstone)
             else:
                 cause = change.header.cause
-                changed.append(self._put(Put(change.key, change.value, change.splice), done.number, digits, cause))
-        self.revision = done.number
+                changed.append(self._put(Put(change.key, change.value, change.splice), revision.number, digits, cause))
+        self.revision = revision.number
         self._changes.append(tuple(changed))
         self._compact_to_budget()
         return [version.kv.key for version in changed]
@@ -130,7 +130,7 @@ class Mirror(Mvcc):
         self._changes, self._head = [], 0
 
     def _expired(self, horizon: int) -> bool:
-        """An empty revision is as old as the first after it that is not."""
+        """An empty revision has the age of the next non-empty revision."""
         self._oldest_change = max(self._oldest_change, self.compacted + 1)
         first = self._head - self.compacted - 1
         while self._oldest_change < self.revision and not self._changes[first + self._oldest_change]:
@@ -144,8 +144,8 @@ class Mirror(Mvcc):
         self.__dict__.update(fresh.__dict__)
 
 
-class CompactedAway(Exception):  # noqa: N818 - a turn of the procedure, not a failure
-    """A watch began before `revision`, up to which etcd has forgotten."""
+class CompactedAway(Exception):  # noqa: N818 - control flow, not a failure
+    """A watch started before `revision`, up to which etcd has compacted."""
 
     def __init__(self, revision: int) -> None:
         super().__init__(revision)
@@ -154,13 +154,13 @@ class CompactedAway(Exception):  # noqa: N818 - a turn of the procedure, not a f
 
 def revisions(events: Sequence[mvcc_pb2.Event], layout: Layout) -> list[Revision]:
     """The changes of the store in a watch's events, revision by revision. Raises LayoutError."""
-    found: list[Revision] = []
+    parsed: list[Revision] = []
     changes: list[WrittenKey | str] = []
     for event in events:
         kv = event.kv
-        if not found or found[-1].number != kv.mod_revision:
+        if not parsed or parsed[-1].number != kv.mod_revision:
             changes = []
-            found.append(Revision(kv.mod_revision, None, changes))
+            parsed.append(Revision(kv.mod_revision, None, changes))
         name = layout.name(kv.key)
         if name is not None:
             if event.type == mvcc_pb2.Event.DELETE:
@@ -171,16 +171,15 @@ def revisions(events: Sequence[mvcc_pb2.Event], layout: Layout) -> list[Revision
         elif kv.key == layout.record and event.type == mvcc_pb2.Event.PUT:
             record = decode_record(kv.value)
             removed = tuple(RemovedKey(r.key, *layout.decrypted(r.key, r.value, r.splice)) for r in record.removed)
-            found[-1] = found[-1]._replace(record=msgspec.structs.replace(record, removed=removed))
-    return found
+            parsed[-1] = parsed[-1]._replace(record=msgspec.structs.replace(record, removed=removed))
+    return parsed
 
 
 class Follower:
-    """Keeps what is applied here, in a `Mirror`, equal to etcd's state.
+    """Keeps a `Mirror` in sync with etcd.
 
     Args:
-        on_record: called for every transaction that is seen, with its revision, before anyone who waits for the
-            revision.
+        on_record: called with each transaction and its revision, before the waiters for that revision are woken.
     """
 
     def __init__(
@@ -256,7 +255,7 @@ class Follower:
             self._position = max(self._position, revision)
 
     def restart_watch(self) -> None:
-        """Give the present watch up and follow on another member."""
+        """Cancel the current watch, and resume on another etcd member."""
         if self._following is not None and self.loaded.is_set():
             self._client.mark_failed(self._client.endpoint)
             self._following.cancel()
@@ -278,25 +277,25 @@ class Follower:
         if not self.loaded.is_set():
             await self._load()
         store = self._layout.store
-        async with self._client.watch(store, end_of(store), self._position + 1) as following:
+        async with self._client.watch(store, end_of(store), self._position + 1) as next_response:
             while True:
-                response = _checked(await following())
+                response = _checked(await next_response())
                 self.problem = ""
                 if response.events:
-                    self._take(response)
+                    self._apply_events(response)
 
-    def _take(self, response: rpc.WatchResponse) -> None:
+    def _apply_events(self, response: rpc.WatchResponse) -> None:
         started = self._clock.monotonic()
         applied, mirror = self._applied, self._mirror
-        for done in revisions(response.events, self._layout):
+        for revision in revisions(response.events, self._layout):
             before = mirror.revision
-            for key in mirror.advance(done):
+            for key in mirror.advance(revision):
                 applied.index.mark(key)
             # Each revision is published while it is sure to be in the history, however small the budget.
             applied.hub.publish(max(before, mirror.compacted))
-            self._position = max(self._position, done.number)
-            if done.record is not None:
-                self._on_record(done.record, done.number)
+            self._position = max(self._position, revision.number)
+            if revision.record is not None:
+                self._on_record(revision.record, revision.number)
         self._metrics.apply_seconds.observe(self._clock.monotonic() - started)
         self._wake_waiters()
 
@@ -312,7 +311,7 @@ class Follower:
         """Rebuild the state and let it take the place of the present one."""
         while True:
             try:
-                fresh, position = await self._loaded()
+                fresh, position = await self._build_mirror()
                 break
             except EtcdRefusedError as error:
                 if "compacted" not in str(error):
@@ -331,8 +330,8 @@ class Follower:
         )
         self._wake_waiters()
 
-    async def _loaded(self) -> tuple[Mirror, int]:
-        """A mirror that has reached what is newest now, and the revision of etcd up to which it is complete."""
+    async def _build_mirror(self) -> tuple[Mirror, int]:
+        """Return an up-to-date mirror, and the etcd revision up to which it is complete."""
         head, now = await self.head()
         fresh = Mirror(self._mirror.budget)
         if head is None:  # nothing was ever written
@@ -348,28 +347,28 @@ class Follower:
             except CompactedAway as error:
                 position = error.revision if error.revision < newest else now
                 fresh = Mirror(self._mirror.budget)
-                fresh.load(await self._base(position), min(position, newest))
+                fresh.load(await self._list_at(position), min(position, newest))
         return fresh, position
 
     async def _replay(self, fresh: Mirror, newest: int) -> None:
         store = self._layout.store
-        async with self._client.watch(store, end_of(store), fresh.revision + 1) as following:
+        async with self._client.watch(store, end_of(store), fresh.revision + 1) as next_response:
             while fresh.revision < newest:
-                for done in revisions(_checked(await following()).events, self._layout):
-                    fresh.advance(done)
-                    if done.record is not None:
-                        self._on_record(done.record, done.number)
+                for revision in revisions(_checked(await next_response()).events, self._layout):
+                    fresh.advance(revision)
+                    if revision.record is not None:
+                        self._on_record(revision.record, revision.number)
 
-    async def _base(self, revision: int) -> list[tuple[KeyValue, Header]]:
+    async def _list_at(self, revision: int) -> list[tuple[KeyValue, Header]]:
         """Every object as of a revision."""
-        found: list[tuple[KeyValue, Header]] = []
+        objects: list[tuple[KeyValue, Header]] = []
         key, end = self._layout.data, end_of(self._layout.data)
         while True:
             page = await self._client.range(rpc.RangeRequest(key=key, range_end=end, limit=PAGE, revision=revision))
             for kv in page.kvs:
-                found.append(key_value(self._layout, self._layout.name(kv.key) or "", kv))
+                objects.append(key_value(self._layout, self._layout.name(kv.key) or "", kv))
             if not page.more:
-                return found
+                return objects
             key = page.kvs[-1].key + b"\0"
 
     async def close(self, error: StoreError) -> None:

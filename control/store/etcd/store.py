@@ -7,12 +7,13 @@ reach it. Everything else is answered by the mirror.
 
 Leadership is by `election`: only the leader writes, and etcd itself refuses what a deposed leader sends.
 
-Failure. When no answer comes, the outcome is determined before the call returns: the leader's key is written again
-(`refence`), after which the transaction either is in etcd, and the mirror sees its record, or never will be. One that
-is not is sent again, so writes ride over an election of etcd. Only when etcd cannot be reached at all for `WRITE_TIMEOUT_S`
-does the caller get an uncertain outcome; `barrier` fails on this member until that is resolved, so that nobody
-takes an unresolved write for one that did not happen. A full etcd is reported as StoreFullError; unlike the embedded
-store it refuses removals too, because they write a record: creations are refused before that, over `quota_bytes`.
+Failure. If etcd does not respond, the store determines the outcome before it returns. It rewrites the leader key
+(`refence`). After that, either the mirror sees the transaction's record, or the transaction can never be applied and is
+sent again. Writes therefore survive an etcd election. The outcome is uncertain if etcd is unreachable for
+`WRITE_TIMEOUT_S`. `barrier` then fails on this member until the write is resolved, so that no reader assumes it failed.
+
+A full etcd raises StoreFullError. Unlike the embedded store, it also rejects deletions, because they write a record.
+To prevent that, creations are rejected earlier, at `quota_bytes`.
 
 Order: transactions of different commits, and independent ones of one commit, may be applied in any order unless they
 share a key. Revisions have gaps where etcd's other keys changed.
@@ -63,28 +64,30 @@ from steersman.clock import Clock, Entropy
 
 log = logging.getLogger("control.store.etcd")
 
-MAX_IN_FLIGHT: Final = 128  # transactions under way: etcd groups what comes together, more only wait there
+MAX_IN_FLIGHT: Final = 128  # concurrent transactions: etcd batches them, and more would only queue there
 MAX_TXN_BYTES: Final = 1_400_000  # etcd takes 1.5 MiB by default (--max-request-bytes), headers included
 # The quota of live keys and values; etcd's file may hold twice that by default, history and waste included.
 QUOTA_BYTES: Final = 1 << 30
 # a write waits this long for an etcd that elects or restarts; less than clients' time-outs
 WRITE_TIMEOUT_S: Final = 6.0
-CONFIRM_S: Final = 5.0  # likewise a barrier
+CONFIRM_S: Final = 5.0  # how long a barrier waits for etcd
 RETRY_S: Final = 0.1
-COMPACT_EVERY_S: Final = 60.0  # how often the leader has etcd forget what the mirror forgot
+COMPACT_EVERY_S: Final = 60.0  # how often the leader compacts etcd up to the mirror's compacted revision
 PROGRESS_S: Final = 5.0  # how often idle watchers learn the newest revision
 REFRESH_KEYS: Final = 500  # index work per slice of an idle moment: about 2 ms of the event loop
-REPORT_S: Final = 10.0  # how often a member that waits for etcd at its start says so
+REPORT_S: Final = 10.0  # how often a starting member logs that it is waiting for etcd
 
 
 class EtcdStore(Store):
-    """A member's store on etcd. Made in a running event loop; `start` it, and `stop` it in the end. Raises OSError (the
-    TLS files).
+    """A member's store on etcd. Create it in a running event loop, then call `start` and finally `stop`.
 
     Args:
-        name: this member's, by which it is elected.
-        advertise: what `status` shows as this member's address.
-        members: names that are shown also while they do not run.
+        name: this member's name in the leader election.
+        advertise: the address that `status` shows for this member.
+        members: members that `status` lists even while they are not running.
+
+    Raises:
+        OSError: the TLS files cannot be read.
     """
 
     def __init__(
@@ -111,16 +114,16 @@ class EtcdStore(Store):
         self._metrics = StoreMetrics(registry or CollectorRegistry(), self._applied, quota_bytes)
         self._nonce = entropy.token(12)
         self._count = itertools.count()
-        self._under_way: dict[str, int] = {}  # transactions under way by nonce: where the mirror saw them, 0: not yet
+        self._in_flight: dict[str, int] = {}  # by nonce: the revision at which the mirror saw the transaction, or 0
         self._slots = asyncio.Semaphore(MAX_IN_FLIGHT)
-        self._doubt = 0  # a fence under which something may still be on its way; 0: none
+        self._unresolved_fence = 0  # a fence under which a write may still be applied, or 0
         self._fencing = asyncio.Lock()
         self._tasks: list[asyncio.Task[None]] = []
         self._stopped = False
         self._applied.hub.check = self._require_decrypted_events
         self._client = EtcdClient(address, tls)
         layout, applied = self._layout, self._applied
-        self._follower = Follower(self._client, layout, applied, self._saw, self._metrics, clock)
+        self._follower = Follower(self._client, layout, applied, self._on_record, self._metrics, clock)
         self._election = Election(self._client, layout, name, advertise, clock, self.barrier)
         maintenance = EtcdMaintenance(self._client, layout, address.compact, self.commit, lambda: self.is_leader)
         etcdctl = (
@@ -134,7 +137,7 @@ class EtcdStore(Store):
         self.history = self._applied.history
 
     async def start(self) -> None:
-        """Load the state and take part; waits for etcd as long as it takes."""
+        """Load the state and join the leader election. Waits for etcd indefinitely."""
         create = asyncio.get_running_loop().create_task
         self._tasks.append(create(self._follower.run(), name="etcd mirror"))
         while not self._follower.loaded.is_set():
@@ -170,7 +173,7 @@ class EtcdStore(Store):
 
     @property
     def compacted(self) -> int:
-        """Revisions up to and including this one are forgotten."""
+        """Revisions up to and including this one are compacted."""
         return self._applied.state.compacted
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:
@@ -208,8 +211,8 @@ class EtcdStore(Store):
         """Wait until reads are linearizable. See `Store.barrier`."""
         try:
             async with asyncio.timeout(CONFIRM_S):
-                if self._doubt:
-                    await self._fence_off(self._doubt)
+                if self._unresolved_fence:
+                    await self._fence_off(self._unresolved_fence)
                 while True:
                     try:
                         head, now = await self._follower.head()
@@ -233,15 +236,15 @@ class EtcdStore(Store):
 
     async def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
         """Read the keys with a prefix. See `Store.range`. Raises DecryptionError."""
-        found = self._applied.range(prefix, revision=revision, limit=limit, after=after)
-        self._require_decrypted(found.kvs)
-        return found
+        result = self._applied.range(prefix, revision=revision, limit=limit, after=after)
+        self._require_decrypted(result.kvs)
+        return result
 
     def present(self, prefix: str) -> Range:
         """Read the current keys with a prefix. See `Store.present`. Raises DecryptionError."""
-        found = self._applied.range(prefix)
-        self._require_decrypted(found.kvs)
-        return found
+        result = self._applied.range(prefix)
+        self._require_decrypted(result.kvs)
+        return result
 
     def peek(self, key: str) -> KeyValue | None:
         """Read the current value of a key. See `Store.peek`. Raises DecryptionError."""
@@ -258,7 +261,7 @@ class EtcdStore(Store):
         return self._applied.watch(prefix, after)
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> None:
-        """Encrypt with the first of these keys from now on, and decrypt what waited for any of them."""
+        """Encrypt new values with the first key, and decrypt the values whose key was missing."""
         cipher = self._layout.cipher
         if cipher is not None and cipher.rekey(keys) and self._layout.undecrypted:
             self._layout.undecrypted = False
@@ -285,12 +288,12 @@ class EtcdStore(Store):
         return not self._stopped and self._election.is_leader
 
     def leadership(self) -> AsyncIterator[LeaderState]:
-        """Follow who leads: the present state at once, then every change."""
+        """Yield the current leader state, then every change."""
         return self._election.follow()
 
     @property
     def raft(self) -> EtcdAdministration:
-        """The members."""
+        """Membership administration, in place of the embedded store's Raft node."""
         return self._administration
 
     # Committing
@@ -326,9 +329,9 @@ class EtcdStore(Store):
         ) from failures[0]
 
     async def _execute(self, txn: Txn) -> TxnResult:
-        """Bring one transaction to its end."""
+        """Commit one transaction, and wait until the mirror has applied it."""
         nonce = f"{self._nonce}-{next(self._count)}"
-        self._under_way[nonce] = 0
+        self._in_flight[nonce] = 0
         try:
             async with self._slots:
                 result = await self._send_until_known(txn, nonce)
@@ -341,12 +344,12 @@ class EtcdStore(Store):
             # Before the first transaction of all, the state is as it was loaded.
             return result if result.revision else msgspec.structs.replace(result, revision=self.revision)
         finally:
-            del self._under_way[nonce]
+            del self._in_flight[nonce]
 
     async def _send_until_known(self, txn: Txn, nonce: str) -> TxnResult:
         """Send a transaction until its outcome is known."""
         deadline = self._clock.monotonic() + WRITE_TIMEOUT_S
-        present = {op.key: self._present(op.key) for op in txn.ops if isinstance(op, Delete) and op.expect is None}
+        present = {op.key: self._mod_revision(op.key) for op in txn.ops if isinstance(op, Delete) and op.expect is None}
         while True:
             fence = self._election.fence
             if not fence or not self.is_leader:
@@ -357,7 +360,7 @@ class EtcdStore(Store):
             try:
                 outcome = planned.outcome(await self._client.txn(planned.request, CALL_S))
             except EtcdUnsureError as error:
-                committed = await self._find_out(planned, nonce, losses, error)
+                committed = await self._resolve_outcome(planned, nonce, losses, error)
                 if committed is not None:
                     return committed
                 if self._clock.monotonic() > deadline:
@@ -365,7 +368,7 @@ class EtcdStore(Store):
                 await asyncio.sleep(RETRY_S)
                 continue
             if isinstance(outcome, Stale):
-                present = {**present, **outcome.found}
+                present = {**present, **outcome.revisions}
             elif isinstance(outcome, Fenced):
                 if self._election.fence == fence:  # etcd knows before the watch has reported it
                     with contextlib.suppress(EtcdError, TimeoutError):
@@ -374,20 +377,19 @@ class EtcdStore(Store):
             else:
                 return outcome
 
-    async def _find_out(self, planned: Plan, nonce: str, losses: int, error: EtcdError) -> Committed | None:
-        """What became of a transaction that was not answered: its result, or None: it was not applied and never will
-        be.
+    async def _resolve_outcome(self, planned: Plan, nonce: str, losses: int, error: EtcdError) -> Committed | None:
+        """Return the result of a transaction that got no response, or None if it will never be applied.
 
-        Raises NoLeaderError, uncertain, when etcd cannot be asked.
+        Raises an uncertain NoLeaderError if the outcome cannot be determined.
         """
         try:
             async with asyncio.timeout(WRITE_TIMEOUT_S):
                 await self._fence_off(planned.fence)
         except (StoreError, TimeoutError) as unsettled:
-            self._doubt = planned.fence
+            self._unresolved_fence = planned.fence
             message = f"{error}; {unsettled or 'etcd does not answer: it is not known what became of the write'}"
             raise NoLeaderError(message, leader=self.leader, uncertain=True) from error
-        revision = self._under_way[nonce]
+        revision = self._in_flight[nonce]
         if revision:
             return planned.committed(revision)
         if self._follower.losses != losses:
@@ -396,19 +398,19 @@ class EtcdStore(Store):
         return None
 
     async def _fence_off(self, fence: int) -> None:
-        """Make sure that nothing sent under `fence` can be applied later, and that the mirror has what was."""
+        """Ensure that no write sent under `fence` can still be applied, and that the mirror has caught up."""
         async with self._fencing:
             await self._election.refence(fence)
             head, _ = await self._follower.head()
             await self._follower.reached(head.mod_revision if head is not None else 0)
-            if self._doubt == fence:
-                self._doubt = 0
+            if self._unresolved_fence == fence:
+                self._unresolved_fence = 0
 
-    def _saw(self, record: TxnRecord, revision: int) -> None:
-        if record.nonce in self._under_way:
-            self._under_way[record.nonce] = revision
+    def _on_record(self, record: TxnRecord, revision: int) -> None:
+        if record.nonce in self._in_flight:
+            self._in_flight[record.nonce] = revision
 
-    def _present(self, key: str) -> int:
+    def _mod_revision(self, key: str) -> int:
         kv = self._applied.get(key)
         return 0 if kv is None else kv.mod_revision
 
@@ -418,7 +420,7 @@ class EtcdStore(Store):
         return NoLeaderError(f"{message}: {problem}" if problem else message, leader=self.leader)
 
     def _admit(self, txn: Txn) -> None:
-        """Refuse what etcd would refuse, or what would fill it."""
+        """Reject transactions that are invalid, too large for etcd, or that create keys beyond the quota."""
         validate(txn)
         size = commands.weight(txn)
         if size > MAX_TXN_BYTES:
@@ -433,7 +435,7 @@ class EtcdStore(Store):
     # Housekeeping
 
     async def _run_background(self) -> None:
-        """Send progress to idle watchers, keep the wanted indexes fresh, and see that the mirror follows."""
+        """Send progress to idle watchers, refresh the indexes, and check that the mirror keeps up."""
         announced = -1
         while True:
             if self.revision != announced:
@@ -441,8 +443,8 @@ class EtcdStore(Store):
                 self.progress()
                 while self.index.refresh(REFRESH_KEYS):
                     await asyncio.sleep(0)
-            # A watch can fall silent without an error; nobody may be reading here who would notice, and watchers must
-            # be notified.
+            # A watch can stall without an error. On a member that has watchers but no readers, nothing else would
+            # notice.
             with contextlib.suppress(StoreError, TimeoutError):
                 async with asyncio.timeout(CONFIRM_S):
                     head, _ = await self._follower.head()
@@ -452,7 +454,7 @@ class EtcdStore(Store):
             await asyncio.sleep(PROGRESS_S)
 
     async def _compact(self) -> None:
-        """While leading, have etcd forget what the budget of history has forgotten here."""
+        """While this member leads, compact etcd up to the mirror's compacted revision."""
         done = self.compacted
         while self._address.compact:
             await asyncio.sleep(COMPACT_EVERY_S)
@@ -460,9 +462,7 @@ class EtcdStore(Store):
                 done = await self.compact(self.compacted)
 
     async def compact(self, revision: int) -> int:
-        """Have etcd forget what was up to `revision`; returns that revision. What fails is tried again a minute
-        later.
-        """
+        """Compact etcd up to `revision` and return it. Return 0 on failure, so that the next round retries."""
         try:
             await self._client.compact(revision)
         except StoreError as error:

@@ -1,13 +1,13 @@
-"""A transaction of the store as one transaction of etcd, and etcd's answer as the store's. Pure.
+"""Pure functions that translate store transactions to etcd transactions, and etcd's responses back.
 
 Every transaction compares the leader's key first, so that a member that lost leadership writes nothing, however late
 its request arrives; then each expectation, as the mod_revision of the key (0: it does not exist). Its first operation
 writes the record (`layout`). When a comparison fails, etcd reads the keys in the same step, so the conflict that is
 reported is the one that happened.
 
-A removal without an expectation changes nothing when there is nothing to remove, and then there must be no record and
-no revision either. etcd cannot say that in one step, so the state that the mirror shows is expected (an *assumption*),
-and when that fails the caller plans again with what etcd answered.
+An unconditional deletion of a missing key must write no record and create no revision. etcd cannot express that in one
+step, so the transaction expects the state that the mirror shows (an *assumption*). If the assumption is wrong, the
+caller plans again with the revisions from etcd's response.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ from control.store.etcd.layout import (
 )
 from control.store.interface import Check, Committed, Conflicted, Delete, KeyValue, Put, Txn
 
-LEADER, RECORD = 0, 1  # places of the reads that every failed transaction makes
+LEADER, RECORD = 0, 1  # positions of these reads in the response to a failed transaction
 
 
 @dataclass(frozen=True, slots=True)
 class Fenced:
-    """Another leads, or this member led with a newer fence meanwhile: nothing was written."""
+    """Nothing was written, because another member leads or this member has a newer fence."""
 
     leader: bytes  # the value of the leader's key; empty: nobody leads
 
@@ -44,7 +44,7 @@ class Fenced:
 class Stale:
     """Assumptions did not hold: nothing was written; plan again with these revisions."""
 
-    found: Mapping[str, int]
+    revisions: Mapping[str, int]
 
 
 Outcome = Committed | Conflicted | Fenced | Stale
@@ -59,7 +59,7 @@ class _Expected:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What to send, and how to read the answer."""
+    """An etcd request, with the information needed to interpret its response."""
 
     request: rpc.TxnRequest
     layout: Layout
@@ -73,7 +73,7 @@ class Plan:
         return Committed(revision, tuple(spliced(op.value, op.splice, revision) for op in self.puts))
 
     def outcome(self, response: rpc.TxnResponse) -> Outcome:
-        """What etcd's answer means. Raises LayoutError."""
+        """Interpret etcd's response. Raises LayoutError."""
         if response.succeeded:
             if self.writes:
                 return self.committed(response.header.revision)
@@ -95,8 +95,8 @@ def plan(txn: Txn, layout: Layout, fence: int, nonce: str, time: int, present: M
     """Translate a transaction.
 
     Args:
-        txn: what to do; `validate` accepts it.
-        layout: where.
+        txn: a transaction that has passed `validate`.
+        layout: maps store keys to etcd keys.
         fence: the mod_revision of the leader's key while this member leads.
         nonce: unique to this transaction.
         time: milliseconds since the epoch.
@@ -111,23 +111,23 @@ def plan(txn: Txn, layout: Layout, fence: int, nonce: str, time: int, present: M
     removed: list[RemovedKey] = []
     puts: list[Put] = []
     for op, plain in zip(layout.encrypted(txn).ops, txn.ops, strict=True):
-        at = layout.key(op.key)
+        etcd_key = layout.key(op.key)
         expectation = op.expect
         assumed = isinstance(op, Delete) and expectation is None
         if assumed:
             expectation = present[op.key]
         if expectation is not None:
             expected.append(_Expected(op.key, expectation, assumed))
-            compares.append(_mod_is(at, expectation))
-            reads.append(_read(at))
+            compares.append(_mod_is(etcd_key, expectation))
+            reads.append(_read(etcd_key))
         if isinstance(op, Put):
             head = header if op.splice < 0 else Header(op.splice, time, cause.revision, cause.actor)
-            put = rpc.PutRequest(key=at, value=encode_value(op.value, head))
+            put = rpc.PutRequest(key=etcd_key, value=encode_value(op.value, head))
             writes.append(rpc.RequestOp(request_put=put))
             assert isinstance(plain, Put)
             puts.append(plain)
         elif isinstance(op, Delete) and expectation:
-            writes.append(rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=at)))
+            writes.append(rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=etcd_key)))
             if op.value is not None:
                 removed.append(RemovedKey(op.key, op.value, op.splice))
         else:
