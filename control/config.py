@@ -38,11 +38,11 @@ class ConfigError(Exception):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OidcConfig:
-    """The flags `--oidc-…`.
+    """The `--oidc-…` flags.
 
     Attributes:
-        ca_pem: what the issuer's certificate is signed by; empty: the host's trusted CAs.
-        required_claims: what a token must say to count.
+        ca_pem: the CA that signed the issuer's certificate. If empty, the host's trusted CAs are used.
+        required_claims: claims that a token must contain, with these values.
     """
 
     issuer_url: str
@@ -68,7 +68,7 @@ class OidcConfig:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MemberConfig:
-    """Addresses are host:port."""
+    """The settings of a control plane member. Addresses are host:port."""
 
     name: str
     data_dir: Path
@@ -76,18 +76,18 @@ class MemberConfig:
     raft_listen: str = ""  # needed by the embedded store
     grpc_listen: str = "0.0.0.0:7443"
     rest_listen: str = "0.0.0.0:6443"
-    bootstrap_listen: str = ""  # empty: the gRPC address, two ports on
+    bootstrap_listen: str = ""  # empty: the gRPC address, with BOOTSTRAP_PORT_OFFSET added to the port
     initial_cluster: Mapping[str, str] = field(default_factory=dict)
     advertise_grpc: str = ""  # empty: the host of the Raft address, at the gRPC port
     join: tuple[str, ...] = ()  # gRPC addresses of members of the cluster to join, when the data folder is empty
-    cluster_id: str = ""  # of the cluster to join, once one of those has reported it
+    cluster_id: str = ""  # ID of the cluster to join, as reported by a member in `join`
     cluster_cidr: str = "10.244.0.0/16"
     service_cidr: str = "10.96.0.0/16"
     dns_ip: str = "10.96.0.10"
     cluster_domain: str = "cluster.local"
     node_cidr_mask: int = 24
     load_balancer_addresses: str = ""  # for Services of type LoadBalancer; empty: they use the nodes' addresses
-    api_address: str = ""  # that a node announces for all members; empty: none
+    api_address: str = ""  # virtual IP that a node announces for all members; empty: none
     pod_network_allowed_sources: tuple[str, ...] = ()
     encrypt_pod_traffic: bool = False
     wireguard_key_rotation_s: float = 86400.0
@@ -108,15 +108,15 @@ class MemberConfig:
     snapshot_interval_s: float = 6 * 3600.0  # 0: no scheduled snapshots
     snapshot_retention: int = 8
     autoscaler_sync_s: float = 15.0
-    autoscaler_metrics: Path | None = None  # of custom and external metrics; None: there are none
+    autoscaler_metrics: Path | None = None  # configuration file for custom and external metrics
     # the first issues tokens, all are accepted; empty: derived from the cluster's domain
     service_account_issuers: tuple[str, ...] = ()
-    api_audiences: tuple[str, ...] = ()  # what tokens for the API are for; empty: the first issuer
+    api_audiences: tuple[str, ...] = ()  # token audiences that the API accepts; empty: the first issuer
     token_auth_file: Path | None = None
     oidc: OidcConfig | None = None
     acme: AcmeSettings | None = None  # None: no automatic certificates
 
-    audit_policy_file: Path | None = None  # None: metadata of everything, where a log is kept
+    audit_policy_file: Path | None = None  # None: an enabled audit log records the metadata of every request
     audit_log_path: str = ""  # "-": standard output; empty: as the profile says
     audit_log_maxsize: int = 100  # MiB, at which the file is rotated
     audit_log_maxbackup: int | None = None  # rotated files that are kept; 0: all; None: as the profile says
@@ -139,7 +139,7 @@ class MemberConfig:
 
     @property
     def advertised_rest(self) -> str:
-        """The same for its REST port."""
+        """The address at which others reach this member's REST port."""
         return f"{_host(self.advertised_grpc)}:{_port(self.rest_listen)}"
 
     @property
@@ -149,7 +149,7 @@ class MemberConfig:
 
     @property
     def bootstrap_address(self) -> str:
-        """Where hosts join."""
+        """The listen address for joining hosts."""
         return self.bootstrap_listen or f"{_host(self.grpc_listen)}:{self.grpc_port + BOOTSTRAP_PORT_OFFSET}"
 
     def check(self) -> None:
@@ -265,7 +265,7 @@ class MemberConfig:
                 raise ConfigError(f"{flag} must not be negative")
 
     def etcd(self) -> tuple[EtcdAddress, EtcdTls]:
-        """Where etcd is, for a `store` that is not embedded. Raises ConfigError."""
+        """Return the address and TLS files of an external etcd. Raises ConfigError."""
         try:
             address = etcd_address.parse(self.store)
         except ValueError as error:
@@ -304,11 +304,11 @@ class MemberConfig:
 
 
 def parse_cluster(text: str) -> dict[str, str]:
-    """`NAME=HOST:PORT,…`. Raises ConfigError."""
+    """Parse `NAME=HOST:PORT,…`. Raises ConfigError."""
     members: dict[str, str] = {}
     for part in filter(None, (piece.strip() for piece in text.split(","))):
-        name, found, address = part.partition("=")
-        if not found or not name:
+        name, separator, address = part.partition("=")
+        if not separator or not name:
             raise ConfigError(f"--initial-cluster: {part!r} is not NAME=HOST:PORT")
         if name in members:
             raise ConfigError(f"--initial-cluster lists {name} twice")
@@ -325,7 +325,7 @@ def parse_ranges(flag: str, text: str) -> tuple[str, ...]:
 
 
 def parse_seconds(flag: str, text: str) -> float:
-    """`8s`, `500ms`, `2m` or a number of seconds. Raises ConfigError."""
+    """Parse `8s`, `500ms`, `2m` or a number of seconds. Raises ConfigError."""
     try:
         return parse_duration(text.strip(), default_unit="s")
     except ValueError as error:
@@ -333,7 +333,7 @@ def parse_seconds(flag: str, text: str) -> float:
 
 
 def parse_bytes(flag: str, text: str) -> int:
-    """`64Mi`, `1G` or a number of bytes. Raises ConfigError."""
+    """Parse `64Mi`, `1G` or a number of bytes. Raises ConfigError."""
     try:
         return int(quantity.parse(text.strip()))
     except ValueError as error:
@@ -341,9 +341,9 @@ def parse_bytes(flag: str, text: str) -> int:
 
 
 def parse_resources(text: str) -> tuple[str, ...]:
-    """`secrets,configmaps`; `none` for nothing."""
-    found = tuple(part for part in (piece.strip() for piece in text.split(",")) if part)
-    return () if found == ("none",) else found
+    """Parse a list such as `secrets,configmaps`. `none` is the empty list."""
+    resources = tuple(part for part in (piece.strip() for piece in text.split(",")) if part)
+    return () if resources == ("none",) else resources
 
 
 def _host(address: str) -> str:
@@ -354,11 +354,11 @@ def _port(address: str) -> int:
     return int(address.rpartition(":")[2])
 
 
-def check_name(what: str, name: str) -> None:
-    """Validate a member name. Raises ConfigError unless this is a valid member name."""
+def check_name(flag: str, name: str) -> None:
+    """Raise ConfigError unless `name` is a valid member name."""
     if not _NAME.fullmatch(name):
         raise ConfigError(
-            f"{what} {name!r}: a member name must consist of 1 to 52 lowercase letters, digits and '-', and must "
+            f"{flag} {name!r}: a member name must consist of 1 to 52 lowercase letters, digits and '-', and must "
             "start and end with a letter or digit"
         )
 

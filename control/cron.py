@@ -4,7 +4,7 @@ Five fields (minute, hour, day of month, month, day of week), the @-names, and `
 standard parser reads them. A day matches when both day fields allow it, or, when neither is `*`, when either does
 (crontab(5)).
 
-The caller gives the zone. Times that an hour change skips do not happen, those that it repeats happen twice.
+The caller supplies the time zone. Times that daylight saving skips do not run, and times that it repeats run twice.
 """
 
 from __future__ import annotations
@@ -50,61 +50,66 @@ class Schedule:
     every: int = 0
 
     def after(self, when: dt.datetime) -> dt.datetime | None:
-        """The first scheduled time after this one, in its zone; None: there is none within five years."""
+        """Return the next run time after `when`, in the same time zone, or None if there is none within five years."""
         if self.every:
             return when.replace(microsecond=0) + dt.timedelta(seconds=self.every)
         months = self.fields[3]
-        day, began = when.date(), when.timestamp()
+        day, start_timestamp = when.date(), when.timestamp()
         last = day + dt.timedelta(days=366 * SEARCH_YEARS)
         while day <= last:
-            if day.month in months and self._on(day):
-                for found in self._times(day, when.tzinfo):
-                    if found.timestamp() > began:
-                        return found
+            if day.month in months and self._matches_day(day):
+                for run_time in self._times(day, when.tzinfo):
+                    if run_time.timestamp() > start_timestamp:
+                        return run_time
             day += dt.timedelta(days=1)
         return None
 
     def latest(self, now: dt.datetime, since: dt.datetime) -> dt.datetime | None:
-        """The last scheduled time after `since` that is not after `now`; None: there is none.
+        """Return the latest run time after `since` and up to `now`, or None.
 
-        However long ago `since` is, it looks at few of them: spans before `now` are tried, each twice as long.
+        The search window before `now` doubles at each step, so the search is fast even if `since` is long ago.
         """
         span = dt.timedelta(minutes=1)
         while True:
             start = max(since, now - span)
-            if (found := self.after(start)) is not None and found <= now:
+            if (run_time := self.after(start)) is not None and run_time <= now:
                 break
             if start == since:
                 return None
             span *= 2
         if self.every:  # its times are counted from the last one
-            found = self.after(since)
-            assert found is not None
-            return found + dt.timedelta(seconds=(now - found).total_seconds() // self.every * self.every)
-        while (following := self.after(found)) is not None and following <= now:
-            found = following
-        return found
+            run_time = self.after(since)
+            assert run_time is not None
+            return run_time + dt.timedelta(seconds=(now - run_time).total_seconds() // self.every * self.every)
+        while (following := self.after(run_time)) is not None and following <= now:
+            run_time = following
+        return run_time
 
     def _times(self, day: dt.date, zone: dt.tzinfo | None) -> Iterator[dt.datetime]:
         """The scheduled times of a day, in order."""
-        found = (
+        run_times = (
             dt.datetime(day.year, day.month, day.day, hour, minute, tzinfo=zone)
             for hour in sorted(self.fields[1])
             for minute in sorted(self.fields[0])
         )
         midnight = dt.datetime(day.year, day.month, day.day, tzinfo=zone)
         if midnight.utcoffset() == (midnight + dt.timedelta(days=1)).utcoffset():
-            return found
-        both = {one.timestamp(): one for first in found for one in (first.replace(fold=1), first) if _exists(one)}
-        return iter([both[when] for when in sorted(both)])
+            return run_times
+        by_timestamp = {
+            occurrence.timestamp(): occurrence
+            for run_time in run_times
+            for occurrence in (run_time.replace(fold=1), run_time)
+            if _exists(occurrence)
+        }
+        return iter([by_timestamp[timestamp] for timestamp in sorted(by_timestamp)])
 
-    def _on(self, day: dt.date) -> bool:
+    def _matches_day(self, day: dt.date) -> bool:
         in_month, in_week = day.day in self.fields[2], day.isoweekday() % 7 in self.fields[4]
         return (in_month and in_week) if any(self.starred) else (in_month or in_week)
 
 
 def _exists(when: dt.datetime) -> bool:
-    """Whether a zone's clocks show this time: they do not when an hour change skips it."""
+    """Whether this local time exists. A daylight saving change can skip it."""
     back = when.astimezone(dt.UTC).astimezone(when.tzinfo)
     return back.replace(tzinfo=None) == when.replace(tzinfo=None)
 
@@ -136,12 +141,12 @@ def parse(line: str) -> Schedule:
 
 
 def _is_starred(text: str) -> bool:
-    """Whether a field leaves its days open; `*/2` names some."""
+    """Whether a day field is unrestricted. `*/2` counts as restricted."""
     return any(part in ("*", "?", "*/1", "?/1") for part in text.split(","))
 
 
 def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> frozenset[int]:
-    found: set[int] = set()
+    values: set[int] = set()
     for part in text.split(","):
         span, slash, step_text = part.partition("/")
         first_text, dash, last_text = span.partition("-")
@@ -157,8 +162,8 @@ def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> 
             raise ValueError(f"{name}: {part!r} is outside the range {low}-{high}")
         if first > last:
             raise ValueError(f"{name}: the start of the range {part!r} is after its end")
-        found.update(range(first, last + 1, step))
-    return frozenset(found)
+        values.update(range(first, last + 1, step))
+    return frozenset(values)
 
 
 def _number(text: str, names: dict[str, int], name: str) -> int:
@@ -170,7 +175,7 @@ def _number(text: str, names: dict[str, int], name: str) -> int:
 
 
 def zone_problem(name: str) -> str | None:
-    """Why a time zone's name cannot be used; None: it can."""
+    """Return an error message for an invalid time zone name, or None."""
     if name.lower() == "local":
         return "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
     try:

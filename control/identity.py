@@ -1,9 +1,8 @@
-"""The caller's identity: a user and groups, as a verified client certificate (or, see `control.api.authentication`, a
-token) names them.
+"""The caller's identity: a user and groups, from a client certificate or a token (`control.api.authentication`).
 
-A certificate's common name is the user and its organisations are the groups, as in Kubernetes. TLS has checked it
-against the cluster's CA before any code here runs. A member may speak for someone else: it forwards a caller's request
-to the leader and names the caller, whole, in the call's metadata, which is trusted only from a member.
+As in Kubernetes, a certificate's common name is the user and its organisations are the groups. TLS verifies the
+certificate against the cluster CA before this code runs. A member that forwards a request to the leader puts the
+caller's full identity in the call's metadata. That metadata is trusted only if it comes from a member.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ NODES: Final = "system:nodes"  # the agents
 AUTHENTICATED: Final = "system:authenticated"
 ANONYMOUS: Final = "system:anonymous"
 UNAUTHENTICATED: Final = "system:unauthenticated"
-ACCOUNTS: Final = "system:serviceaccounts"  # all of them; with ":NAMESPACE", those of one namespace
+ACCOUNTS: Final = "system:serviceaccounts"  # all service accounts; with ":NAMESPACE", those of one namespace
 ACCOUNT_PREFIX: Final = "system:serviceaccount:"  # of the user name that a service account's tokens bear
 CREDENTIAL_ID: Final = "authentication.kubernetes.io/credential-id"  # extra: which certificate or token it was
 MEMBER_PREFIX: Final = "system:member:"
@@ -49,14 +48,13 @@ class Caller(msgspec.Struct, frozen=True):
     """The authenticated user of a request.
 
     Attributes:
-    user: the name; `system:anonymous` when no certificate was shown.
-    groups: what the user belongs to.
-    via: the member that forwarded the call, if one did.
-    request_id: identifies a forwarded creation over its repetitions: the uid that the object gets.
-    uid: distinguishes users of the same name (a service account that was recreated); empty where it is not known.
-    extra: what else the credential says of its holder: the pod of a token, which credential it was.
-    behind: the real caller, when it impersonates this one; for the audit log.
-    certificate: what it authenticated with; None for a token, and for a forwarded or impersonated caller.
+        user: the username, or `system:anonymous` without credentials.
+        via: the member that forwarded the call, if any.
+        request_id: identifies a forwarded create request across retries. It becomes the object's UID.
+        uid: distinguishes users with the same name, such as a recreated service account. Empty if unknown.
+        extra: additional attributes, such as the credential ID or the pod that a token is bound to.
+        behind: the real caller during impersonation, for the audit log.
+        certificate: the client certificate. None for a token, and for a forwarded or impersonated caller.
     """
 
     user: str
@@ -102,19 +100,19 @@ def user_info(caller: Caller) -> dict[str, Any]:
 
 
 def member(name: str) -> Caller:
-    """The control plane's member `name` itself."""
+    """Return the identity of a control plane member."""
     return Caller(MEMBER_PREFIX + name, frozenset((MEMBERS, AUTHENTICATED)))
 
 
 def identified(caller: Caller, request_id: str) -> Caller:
-    """A caller, with the identity of one creation."""
+    """Return a copy of the caller with the ID of a create request."""
     return Caller(caller.user, caller.groups, caller.via, request_id, caller.uid, caller.extra)
 
 
 def service_account(
     namespace: str, name: str, uid: str = "", extra: Mapping[str, tuple[str, ...]] | None = None
 ) -> Caller:
-    """A service account, as its tokens name it."""
+    """Return the identity of a service account."""
     groups = frozenset((ACCOUNTS, f"{ACCOUNTS}:{namespace}", AUTHENTICATED))
     return Caller(f"{ACCOUNT_PREFIX}{namespace}:{name}", groups, uid=uid, extra=extra or {})
 
@@ -125,7 +123,10 @@ def anonymous() -> Caller:
 
 
 def from_certificate(common_name: str, organisations: Iterable[str], credential: str = "") -> Caller:
-    """The holder of a verified certificate (`credential`: its fingerprint); one without a name is nobody."""
+    """Return the holder of a verified certificate, who is anonymous if it has no common name.
+
+    `credential` is the certificate's fingerprint.
+    """
     if not common_name:
         return anonymous()
     extra = {CREDENTIAL_ID: (credential,)} if credential else {}
@@ -144,19 +145,19 @@ class SubjectCache:
     gRPC provides the common name of a peer but not its organisations, so its certificate is read here.
     """
 
-    LIMIT = 1_000  # certificates; forgotten all at once beyond, which costs each caller one parse
+    LIMIT = 1_000  # certificates; a full cache is cleared, which costs each caller one parse
 
     def __init__(self) -> None:
         self._callers: dict[bytes, Caller] = {}
 
     def caller(self, certificate: bytes) -> Caller:
         """The holder of a certificate, PEM (as gRPC hands it out) or DER (as Python's TLS does)."""
-        found = self._callers.get(certificate)
-        if found is None:
+        caller = self._callers.get(certificate)
+        if caller is None:
             if len(self._callers) >= self.LIMIT:
                 self._callers.clear()
-            found = self._callers[certificate] = holder_of(certificate)
-        return found
+            caller = self._callers[certificate] = holder_of(certificate)
+        return caller
 
 
 def holder_of(data: bytes) -> Caller:

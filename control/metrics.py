@@ -1,8 +1,8 @@
 """The Prometheus metrics of a control plane member.
 
-What concerns the whole process (gRPC's calls, scheduler, controllers) is on prometheus-client's default registry;
-what belongs to one member (Raft, store, REST's requests: `api/rest/metrics`) is on a registry of the member's, so that
-several members can live in one test process. Observing costs about a microsecond.
+Process-wide metrics (gRPC calls, scheduler, controllers) use prometheus-client's default registry. Each member has its
+own registry for Raft, the store and REST requests (`api/rest/metrics`), so that several members can run in one test
+process. An observation costs about a microsecond.
 """
 
 from __future__ import annotations
@@ -51,14 +51,14 @@ _observers: dict[tuple[str, str, str], tuple[Counter, Histogram]] = {}  # lookin
 
 def observe(interface: str, verb: str, code: str, seconds: float) -> None:
     """Count one answered request."""
-    found = _observers.get((interface, verb, code))
-    if found is None:
-        found = REQUESTS.labels(interface, verb, code), LATENCY.labels(interface, verb)
-        _observers[interface, verb, code] = found
-    found[0].inc()
-    found[1].observe(seconds)
+    observers = _observers.get((interface, verb, code))
+    if observers is None:
+        observers = REQUESTS.labels(interface, verb, code), LATENCY.labels(interface, verb)
+        _observers[interface, verb, code] = observers
+    observers[0].inc()
+    observers[1].observe(seconds)
 
 
 def exposition(member: CollectorRegistry) -> bytes:
-    """Everything, in Prometheus' text format. Takes milliseconds: call it off the event loop."""
+    """Return all metrics in the Prometheus text format. This takes milliseconds, so call it off the event loop."""
     return generate_latest(REGISTRY) + generate_latest(member)

@@ -1,8 +1,8 @@
 """The cluster's certificate authority: one EC P-256 key that vouches for members, users and nodes.
 
-A certificate is an identity: its common name is the user, its organisations the groups (`control.identity`). So what is
-signed for whom is decided here and nowhere else: of a request only the public key is used, never its subject or
-extensions.
+A certificate is an identity: its common name is the user, and its organisations are the groups (`control.identity`).
+This module therefore chooses the subject and the extensions, and takes only the public key from a signing request. The
+exception is `sign_request`, which signs requests that were already approved.
 
 Lifetimes: the CA ten years (replacing it touches every host), members and users a year, nodes a week. Members and
 nodes renew their own certificates, also after they have expired.
@@ -82,7 +82,7 @@ class CertificateAuthority:
 
     @classmethod
     def create(cls, clock: Clock, name: str = "steersman-ca") -> tuple[CertificateAuthority, CertificatePair]:
-        """Make a new CA."""
+        """Create a self-signed CA."""
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         now = clock.now()
@@ -103,9 +103,9 @@ class CertificateAuthority:
         return cls(pair.certificate, pair.key, clock), pair
 
     def issue_member(self, name: str, addresses: Sequence[str], key_pem: bytes = b"") -> CertificatePair:
-        """A member's certificate: it serves and it calls. `addresses` are the host names and IPs that it is reached by.
+        """Issue a member's client and server certificate. `addresses` are the member's host names and IP addresses.
 
-        `key_pem` is the key to keep when renewing; empty: a new one.
+        Pass `key_pem` to keep the existing key during a renewal. Otherwise a new key is generated.
         """
         key = _load_key(key_pem, "the member's key") if key_pem else ec.generate_private_key(ec.SECP256R1())
         names = ["localhost", "127.0.0.1", "::1", name, *SERVICE_NAMES, *addresses]
@@ -115,51 +115,50 @@ class CertificateAuthority:
         return CertificatePair(certificate, _key_pem(key))
 
     def issue_user(self, name: str, groups: Sequence[str], life: dt.timedelta = USER_LIFE) -> CertificatePair:
-        """A user's certificate. Raises CertificateError for a name that is the control plane's own."""
+        """Issue a user certificate. Raises CertificateError if the name is reserved for members or nodes."""
         if name.startswith((MEMBER_PREFIX, NODE_PREFIX)):
             raise CertificateError(f"{name!r} is reserved for members and nodes: choose another user name")
         key = ec.generate_private_key(ec.SECP256R1())
         return CertificatePair(self._sign(key.public_key(), name, groups, life), _key_pem(key))
 
     def sign_node(self, csr_pem: bytes, node: str) -> bytes:
-        """A node's certificate for the key in a PKCS#10 request; all else in the request is ignored.
+        """Issue a node certificate for the key in a PKCS#10 request. The rest of the request is ignored.
 
         Raises:
-            CertificateError: the request is not one, is not signed by its key, or the key is too weak.
+            CertificateError: the request is malformed or not signed by its key, or the key is too weak.
         """
         return self._sign(requested_key(csr_pem), NODE_PREFIX + node, (NODES,), NODE_LIFE)
 
-    def verified(self, certificate_pem: bytes, what: str) -> x509.Certificate:
-        """A certificate that a trusted CA signed, expired or not. Raises CertificateError, naming it as `what`."""
-        certificate = load_certificate(certificate_pem, what)
+    def verified(self, certificate_pem: bytes, description: str) -> x509.Certificate:
+        """Parse a certificate and check that a trusted CA signed it, ignoring expiry. Raises CertificateError."""
+        certificate = load_certificate(certificate_pem, description)
         if not any(_is_issued_by(certificate, authority) for authority in self.trusted):
-            raise CertificateError(f"{what} was not issued by this cluster's CA")
+            raise CertificateError(f"{description} was not issued by this cluster's CA")
         return certificate
 
     def is_signer_of(self, certificate_pem: bytes) -> bool:
         """Whether a certificate is from the CA that signs now. Raises CertificateError."""
         return _is_issued_by(load_certificate(certificate_pem, "the certificate"), self._certificate)
 
-    def renew_user(self, certificate_pem: bytes, what: str) -> bytes:
+    def renew_user(self, certificate_pem: bytes, description: str) -> bytes:
         """A new certificate with the name, groups and key of a user's old one. Raises CertificateError."""
-        old = self.verified(certificate_pem, what)
+        old = self.verified(certificate_pem, description)
         names = [str(name.value) for name in old.subject.get_attributes_for_oid(NameOID.COMMON_NAME)]
         groups = [str(group.value) for group in old.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)]
         key = old.public_key()
         if old.subject == old.issuer or not names or not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
-            raise CertificateError(f"{what} is not a user's certificate")
+            raise CertificateError(f"{description} is not a user's certificate")
         if names[0].startswith((MEMBER_PREFIX, NODE_PREFIX)):
             raise CertificateError(
-                f"{what} is not a user certificate: members and nodes renew their certificates automatically"
+                f"{description} is not a user certificate: members and nodes renew their certificates automatically"
             )
         return self._sign(key, names[0], groups, USER_LIFE)
 
     def sign_mesh(self, csr_pem: bytes, identity: str) -> bytes:
-        """A certificate for the mesh, which says who its holder is by a URI and nothing else: the API does not accept
-        it as an identity.
+        """Issue a mesh certificate. It identifies its holder only by a URI, so the API does not accept it.
 
         Raises:
-            CertificateError: as `sign_node`.
+            CertificateError: see `sign_node`.
         """
         usages = [ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.SERVER_AUTH]
         return self._sign_without_subject(csr_pem, [x509.UniformResourceIdentifier(identity)], usages, MESH_LIFE)
@@ -182,26 +181,25 @@ class CertificateAuthority:
         )
 
     def sign_request(self, csr_pem: bytes, usages: Sequence[str], life: dt.timedelta) -> bytes:
-        """A certificate of just what a PKCS#10 request asks: its subject, its names, for `usages` (as
-        certificates.k8s.io calls them).
+        """Issue a certificate with the subject and the alternative names of a PKCS#10 request.
 
-        Whether it may have that was decided before, by its approver and by its signer's rules.
+        The request must already be approved and checked against its signer's rules. `usages` are named as in
+        certificates.k8s.io.
 
         Raises:
-            CertificateError: the request is not one, is not signed by its key, or asks for what no certificate here
-                has.
+            CertificateError: the request is malformed or not signed by its key, or a usage is unsupported.
         """
         key = requested_key(csr_pem)
         request = x509.load_pem_x509_csr(csr_pem)
-        known = [usage for usage in usages if usage in KEY_USAGES]
+        key_usages = [usage for usage in usages if usage in KEY_USAGES]
         extended = [EXTENDED_USAGES[usage] for usage in usages if usage in EXTENDED_USAGES]
-        strange = [usage for usage in usages if usage not in KEY_USAGES and usage not in EXTENDED_USAGES]
-        if strange:
-            raise CertificateError(f"unsupported usages: {', '.join(strange)}")
+        unsupported = [usage for usage in usages if usage not in KEY_USAGES and usage not in EXTENDED_USAGES]
+        if unsupported:
+            raise CertificateError(f"unsupported usages: {', '.join(unsupported)}")
         builder = self._leaf(request.subject, key, life)
-        if known:
-            wanted = {KEY_USAGES[usage] for usage in known}
-            flags = {name: name in wanted for name in (*KEY_USAGES.values(), *_NEVER)}
+        if key_usages:
+            enabled_flags = {KEY_USAGES[usage] for usage in key_usages}
+            flags = {name: name in enabled_flags for name in (*KEY_USAGES.values(), *_DISABLED_KEY_USAGES)}
             builder = builder.add_extension(x509.KeyUsage(**flags), critical=True)
         if extended:
             builder = builder.add_extension(x509.ExtendedKeyUsage(extended), critical=False)
@@ -266,7 +264,7 @@ class CertificateAuthority:
         return builder.sign(self._key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
-# certificates.k8s.io's names of usages -> X.509's. Certificates that sign certificates are not made on request.
+# Maps certificates.k8s.io usages to X.509 key usages. CA certificates cannot be requested.
 KEY_USAGES: Final = {
     "signing": "digital_signature",
     "digital signature": "digital_signature",
@@ -275,7 +273,7 @@ KEY_USAGES: Final = {
     "data encipherment": "data_encipherment",
     "key agreement": "key_agreement",
 }
-_NEVER: Final = ("key_cert_sign", "crl_sign", "encipher_only", "decipher_only")
+_DISABLED_KEY_USAGES: Final = ("key_cert_sign", "crl_sign", "encipher_only", "decipher_only")
 EXTENDED_USAGES: Final = {
     "any": ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE,
     "client auth": ExtendedKeyUsageOID.CLIENT_AUTH,
@@ -299,11 +297,12 @@ SERVICE_NAMES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class RequestedSubject:
-    """What a certificate request asks for.
+    """The subject and the alternative names in a certificate request.
 
     Attributes:
-        common_names: those of its subject; one, as a rule.
-        names: its DNS names and IP addresses; `others`: e-mail addresses and URIs.
+        common_names: the subject's common names, usually one.
+        names: DNS names and IP addresses.
+        others: email addresses and URIs.
     """
 
     common_names: tuple[str, ...] = ()
@@ -313,7 +312,7 @@ class RequestedSubject:
 
 
 def requested_subject(csr_pem: bytes) -> RequestedSubject:
-    """What a PKCS#10 request asks for. Raises CertificateError."""
+    """Parse the subject and the alternative names of a PKCS#10 request. Raises CertificateError."""
     requested_key(csr_pem)
     request = x509.load_pem_x509_csr(csr_pem)
 
@@ -323,22 +322,22 @@ def requested_subject(csr_pem: bytes) -> RequestedSubject:
     names: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
     try:
-        found = request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        alt_names = request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         pass
     except ValueError as error:
         raise CertificateError(f"cannot read the names in the certificate request: {error}") from None
     else:
-        names = (*found.get_values_for_type(x509.DNSName), *map(str, found.get_values_for_type(x509.IPAddress)))
+        names = (*alt_names.get_values_for_type(x509.DNSName), *map(str, alt_names.get_values_for_type(x509.IPAddress)))
         others = (
-            *found.get_values_for_type(x509.RFC822Name),
-            *found.get_values_for_type(x509.UniformResourceIdentifier),
+            *alt_names.get_values_for_type(x509.RFC822Name),
+            *alt_names.get_values_for_type(x509.UniformResourceIdentifier),
         )
     return RequestedSubject(subject(NameOID.COMMON_NAME), subject(NameOID.ORGANIZATION_NAME), names, others)
 
 
 def ca_hash(certificate_pem: bytes) -> str:
-    """What joining nodes pin: "sha256:" and the hash of the certificate's DER."""
+    """Return the hash that joining nodes pin: "sha256:" and the digest of the DER-encoded certificate."""
     der = load_certificate(certificate_pem, "the CA's certificate").public_bytes(serialization.Encoding.DER)
     return f"sha256:{hashlib.sha256(der).hexdigest()}"
 
@@ -356,12 +355,12 @@ def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) ->
     return True
 
 
-def load_certificate(pem: bytes, what: str) -> x509.Certificate:
-    """Parse a PEM certificate. Raises CertificateError, naming `what` it should have been."""
+def load_certificate(pem: bytes, description: str) -> x509.Certificate:
+    """Parse a PEM certificate. Raises CertificateError, with `description` in the message."""
     try:
         return x509.load_pem_x509_certificate(pem)
     except ValueError as error:
-        raise CertificateError(f"{what} is not a PEM-encoded certificate: {error}") from None
+        raise CertificateError(f"{description} is not a PEM-encoded certificate: {error}") from None
 
 
 def is_past_half(certificate_pem: bytes, clock: Clock) -> bool:
@@ -382,7 +381,7 @@ def server_names(certificate_pem: bytes) -> list[str]:
 
 
 def public_bytes(key: object) -> bytes:
-    """A public key's DER, to compare keys by."""
+    """Return a public key's DER encoding, for comparing keys."""
     public_format = serialization.PublicFormat.SubjectPublicKeyInfo
     return key.public_bytes(serialization.Encoding.DER, public_format)  # type: ignore[attr-defined]
 
@@ -431,13 +430,13 @@ def _key_usage(*, ca: bool) -> x509.KeyUsage:
     )
 
 
-def _load_key(pem: bytes, what: str) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
+def _load_key(pem: bytes, description: str) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
     try:
         key = serialization.load_pem_private_key(pem, password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise CertificateError(f"{what} is not a PEM-encoded private key: {error}") from None
+        raise CertificateError(f"{description} is not a PEM-encoded private key: {error}") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
-        raise CertificateError(f"{what} must be an EC or RSA key")
+        raise CertificateError(f"{description} must be an EC or RSA key")
     return key
 
 

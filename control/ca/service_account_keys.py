@@ -1,18 +1,16 @@
 """The keys that service-account tokens are signed with.
 
-Every member must sign and verify alike. What all members share already is the CA's key, and its holder can assume any
-identity anyway; so the cluster's first token key is derived from it (HKDF, RFC 5869), the same on every member, with no
-file to distribute. Custom keys are kept in `service-account-keys.pem` of the PKI folder: the first private key in it
-signs, every key in it (a public one is enough) verifies, and so does the derived one, so that a rotation invalidates no
-token early:
+All members need the same keys. They already share the CA key, whose holder can assume any identity anyway, so the
+initial token key is derived from the CA key (HKDF, RFC 5869) and no file has to be distributed.
+
+Custom keys are stored in `service-account-keys.pem` in the PKI directory. Its first private key signs new tokens. All
+of its keys, private or public, verify tokens. So does the derived key, so a rotation invalidates no token early:
 
     steer-control pki service-account-key --dir PKI --rotate --copy-to OTHER-MEMBERS-PKI …
 
-Members read the file again when it changes (`KeyRing`), and also when they see a token signed by a key that it does not
-know yet.
+Members reload the file when it changes (`KeyRing`).
 
-A key's id is the hash of its public half, as Kubernetes makes it (KEP-1393), so clients find the key of a token in the
-JWKS.
+As in Kubernetes (KEP-1393), a key ID is the hash of the public key. Clients use it to find a token's key in the JWKS.
 """
 
 from __future__ import annotations
@@ -53,7 +51,7 @@ class UnknownKeyError(Exception):
 
 
 class ServiceAccountKeys:
-    """Signs and verifies.
+    """Signs and verifies service account tokens.
 
     Args:
         signing: the key of new tokens.
@@ -66,17 +64,16 @@ class ServiceAccountKeys:
         self._public: dict[str, PublicKey] = {key_id(key): key for key in (signing.public_key(), *verifying)}
 
     def sign(self, claims: dict[str, Any]) -> str:
-        """A token (JWS, compact form) of these claims."""
+        """Return a token with these claims, as a compact JWS."""
         return jwt.encode(
             claims, self._signing, algorithm=algorithm(self._signing.public_key()), headers={"kid": self._kid}
         )
 
     def verified(self, token: str) -> dict[str, Any]:
-        """The claims of a token. Only its signature is checked: times, issuer and audience are for the caller to
-        validate.
+        """Verify a token's signature and return its claims. The caller validates times, issuer and audience.
 
         Raises:
-            UnknownKeyError: no key here signed it.
+            UnknownKeyError: the token is malformed or not signed by an accepted key.
         """
         try:
             kid = jwt.get_unverified_header(token).get("kid", "")
@@ -102,7 +99,7 @@ class ServiceAccountKeys:
 
 
 class KeyRing:
-    """The keys of a PKI folder, read again when the file changes. What cannot be read leaves the keys as they were."""
+    """Reloads the keys of a PKI directory when the key file changes. A failed reload keeps the current keys."""
 
     def __init__(self, folder: Path) -> None:
         """Load the signing keys. Raises CertificateError."""
@@ -112,7 +109,7 @@ class KeyRing:
 
     @property
     def keys(self) -> ServiceAccountKeys:
-        """The present keys."""
+        """The current keys."""
         stamp = self._file_stamp()
         if stamp != self._stamp:
             self._stamp = stamp
@@ -125,15 +122,16 @@ class KeyRing:
 
     def _file_stamp(self) -> tuple[int, int]:
         try:
-            found = (self._folder / FILE).stat()
+            stat = (self._folder / FILE).stat()
         except OSError:
             return 0, 0
-        return found.st_mtime_ns, found.st_ino
+        return stat.st_mtime_ns, stat.st_ino
 
 
 def verify(token: str, key: Any, algorithm_name: str) -> dict[str, Any]:
-    """The claims of a token signed by `key`. Raises jwt.PyJWTError. Times are not looked at: the clock is injected
-    elsewhere.
+    """Return the claims of a token signed by `key`. Raises jwt.PyJWTError.
+
+    Times are not validated here, because callers use an injected clock.
     """
     unchecked = {
         "verify_exp": False,
@@ -149,7 +147,7 @@ def verify(token: str, key: Any, algorithm_name: str) -> dict[str, Any]:
 
 
 def derived(ca_key_pem: bytes) -> PrivateKey:
-    """The cluster's first key: a P-256 key that follows from the CA's. Raises CertificateError."""
+    """Derive the cluster's initial P-256 token key from the CA key. Raises CertificateError."""
     der = _load(ca_key_pem, "the CA's key").private_bytes(
         serialization.Encoding.DER, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
@@ -161,21 +159,21 @@ def derived(ca_key_pem: bytes) -> PrivateKey:
 def load(folder: Path) -> ServiceAccountKeys:
     """The keys of a PKI folder. Raises CertificateError."""
     try:
-        first = derived((folder / "ca.key").read_bytes())
+        derived_key = derived((folder / "ca.key").read_bytes())
         rotating = (folder / CA_ROTATION_FILE).read_bytes() if (folder / CA_ROTATION_FILE).exists() else b""
     except OSError as error:
         raise CertificateError(f"cannot read {error.filename}: {error.strerror}") from None
-    of_both_cas = [derived(key).public_key() for key in pem_blocks(rotating)]
+    rotation_keys = [derived(key).public_key() for key in pem_blocks(rotating)]
     path = folder / FILE
     if not path.exists():
-        return ServiceAccountKeys(first, of_both_cas)
+        return ServiceAccountKeys(derived_key, rotation_keys)
     try:
         keys = parse(path.read_bytes(), str(path))
     except OSError as error:
         raise CertificateError(f"cannot read {path}: {error.strerror}") from None
-    signing = next((key for key in keys if not isinstance(key, PublicKey)), first)
+    signing = next((key for key in keys if not isinstance(key, PublicKey)), derived_key)
     public = [key if isinstance(key, PublicKey) else key.public_key() for key in keys]
-    return ServiceAccountKeys(signing, (*public, first.public_key(), *of_both_cas))
+    return ServiceAccountKeys(signing, (*public, derived_key.public_key(), *rotation_keys))
 
 
 def rotated(content: bytes) -> bytes:
@@ -187,23 +185,23 @@ def rotated(content: bytes) -> bytes:
     return fresh + content
 
 
-def parse(content: bytes, what: str) -> list[PrivateKey | PublicKey]:
+def parse(content: bytes, description: str) -> list[PrivateKey | PublicKey]:
     """The keys of a PEM file, in their order. Raises CertificateError."""
-    found: list[PrivateKey | PublicKey] = []
+    keys: list[PrivateKey | PublicKey] = []
     for match in _PEM.finditer(content):
         if match[1].endswith(b"PRIVATE KEY"):
-            found.append(_load(match[0], what))
+            keys.append(_load(match[0], description))
             continue
         try:
             public = serialization.load_pem_public_key(match[0])
         except (ValueError, UnsupportedAlgorithm) as error:
-            raise CertificateError(f"{what} contains an invalid key: {error}") from None
+            raise CertificateError(f"{description} contains an invalid key: {error}") from None
         if not isinstance(public, PublicKey):
-            raise CertificateError(f"{what} contains a key that is neither EC nor RSA")
-        found.append(public)
-    if not found and content.strip():
-        raise CertificateError(f"{what} contains no PEM-encoded key")
-    return found
+            raise CertificateError(f"{description} contains a key that is neither EC nor RSA")
+        keys.append(public)
+    if not keys and content.strip():
+        raise CertificateError(f"{description} contains no PEM-encoded key")
+    return keys
 
 
 def key_id(key: PublicKey) -> str:
@@ -218,22 +216,22 @@ def algorithm(key: PublicKey) -> str:
 
 
 def _jwk(kid: str, key: PublicKey) -> dict[str, Any]:
-    found: dict[str, Any] = (
+    jwk: dict[str, Any] = (
         RSAAlgorithm.to_jwk(key, as_dict=True)
         if isinstance(key, rsa.RSAPublicKey)
         else ECAlgorithm.to_jwk(key, as_dict=True)
     )
-    found.pop("key_ops", None)
-    return {"use": "sig", "kid": kid, "alg": algorithm(key), **found}
+    jwk.pop("key_ops", None)
+    return {"use": "sig", "kid": kid, "alg": algorithm(key), **jwk}
 
 
-def _load(pem: bytes, what: str) -> PrivateKey:
+def _load(pem: bytes, description: str) -> PrivateKey:
     try:
         key = serialization.load_pem_private_key(pem, password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise CertificateError(f"{what} is not a PEM-encoded private key: {error}") from None
+        raise CertificateError(f"{description} is not a PEM-encoded private key: {error}") from None
     if isinstance(key, ec.EllipticCurvePrivateKey) and key.curve.name not in _ALGORITHMS:
-        raise CertificateError(f"{what} uses the unsupported curve {key.curve.name}: use P-256, P-384 or P-521")
+        raise CertificateError(f"{description} uses the unsupported curve {key.curve.name}: use P-256, P-384 or P-521")
     if not isinstance(key, PrivateKey):
-        raise CertificateError(f"{what} must be an EC or RSA key")
+        raise CertificateError(f"{description} must be an EC or RSA key")
     return key

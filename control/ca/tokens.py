@@ -31,7 +31,7 @@ MAX_TTL_S: Final = 10 * 365 * 24 * 3600
 INSTALLERS_TTL_S: Final = 365 * 24 * 3600
 UNLIMITED: Final = -1
 ID_LENGTH, SECRET_LENGTH = 6, 16
-MAX_CONFLICT_RETRIES: Final = 16  # lost compare-and-puts before giving up: so many nodes at once with one token
+MAX_CONFLICT_RETRIES: Final = 16  # conflicts occur when many nodes join with the same token at once
 
 _PATTERN = re.compile(rf"([a-z0-9]{{{ID_LENGTH}}})\.([a-z0-9]{{{SECRET_LENGTH}}})")
 
@@ -40,7 +40,7 @@ class TokenError(Exception):
     """A token is not accepted; the message says why and what to do."""
 
 
-class _Stored(msgspec.Struct, frozen=True, rename="camel"):
+class _StoredToken(msgspec.Struct, frozen=True, rename="camel"):
     hash: str
     expires: str
     uses_left: int
@@ -48,7 +48,7 @@ class _Stored(msgspec.Struct, frozen=True, rename="camel"):
     control: bool = False
 
 
-_decoder = msgspec.json.Decoder(_Stored)
+_decoder = msgspec.json.Decoder(_StoredToken)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +56,10 @@ class TokenInfo:
     """A join token as clients see it.
 
     Attributes:
-    id: the public half.
-    token: the whole token; only known when it was just made, else the id.
-    uses_left: UNLIMITED, or how often it may still be used.
-    control: it also admits members.
+        id: the public part of the token.
+        token: the full token right after its creation, otherwise only the ID.
+        uses_left: the number of remaining uses, or UNLIMITED.
+        control: whether the token also admits control plane members.
     """
 
     id: str
@@ -81,41 +81,40 @@ class JoinTokens:
     async def create(
         self, *, ttl_s: int = 0, uses: int = 0, description: str = "", actor: str = "", control: bool = False
     ) -> TokenInfo:
-        """Make a token. Raises TokenError for an invalid lifetime or number of uses."""
+        """Create a token. Raises TokenError for an invalid lifetime or number of uses."""
         if not 0 <= ttl_s <= MAX_TTL_S:
             raise TokenError(f"ttl_seconds must be between 0 (the default, 24 h) and {MAX_TTL_S}: {ttl_s}")
         if uses < 0:
             raise TokenError(f"uses must not be negative: {uses} (0 means unlimited)")
         token = f"{self._entropy.token(ID_LENGTH)}.{self._entropy.token(SECRET_LENGTH)}"
-        identity, _, secret = token.partition(".")
+        token_id, _, secret = token.partition(".")
         expires = rfc3339(self._clock.now() + dt.timedelta(seconds=ttl_s or DEFAULT_TTL_S))
-        stored = _Stored(_hash(secret), expires, uses or UNLIMITED, description, control)
-        put = Put(PREFIX + identity, msgspec.json.encode(stored), expect=0)
+        stored = _StoredToken(_hash(secret), expires, uses or UNLIMITED, description, control)
+        put = Put(PREFIX + token_id, msgspec.json.encode(stored), expect=0)
         (result,) = await self._store.commit([Txn((put,), Cause(0, actor))])
         if isinstance(result, Conflicted):  # an id collision, one in 2 billion
             return await self.create(ttl_s=ttl_s, uses=uses, description=description, actor=actor, control=control)
-        return TokenInfo(identity, token, expires, stored.uses_left, description, control)
+        return TokenInfo(token_id, token, expires, stored.uses_left, description, control)
 
     async def adopt(self, token: str, ttl_s: int, description: str) -> bool:
-        """Accept a token that was made elsewhere (by the installer), unless it is known; return whether
-        it was new.
+        """Register a token that the installer generated. Return False if its ID already exists.
 
-        Raises TokenError when it is malformed.
+        Raises TokenError if the token is malformed.
         """
         match = _PATTERN.fullmatch(token)
         if match is None:
             raise TokenError(
                 "the join token must have the format abcdef.0123456789abcdef (lowercase letters and digits)"
             )
-        identity, secret = match.groups()
+        token_id, secret = match.groups()
         expires = rfc3339(self._clock.now() + dt.timedelta(seconds=ttl_s))
-        stored = _Stored(_hash(secret), expires, UNLIMITED, description)
-        put = Put(PREFIX + identity, msgspec.json.encode(stored), expect=0)
+        stored = _StoredToken(_hash(secret), expires, UNLIMITED, description)
+        put = Put(PREFIX + token_id, msgspec.json.encode(stored), expect=0)
         (result,) = await self._store.commit([Txn((put,), Cause(0, "join-tokens"))])
         return isinstance(result, Committed)
 
     async def adopt_file(self, path: Path) -> None:
-        """Accept the token that the installer left in a file; what is wrong with it is logged."""
+        """Register the token that the installer left in a file. An unreadable or malformed token is only logged."""
         try:
             token = (await asyncio.to_thread(path.read_text)).strip()
             if await self.adopt(token, INSTALLERS_TTL_S, f"from {path.name}"):
@@ -125,18 +124,18 @@ class JoinTokens:
 
     async def list(self) -> list[TokenInfo]:
         """The tokens that have not expired, without their secrets."""
-        found = []
+        tokens = []
         for kv in (await self._store.range(PREFIX)).kvs:
-            stored, identity = _decoder.decode(kv.value), kv.key.removeprefix(PREFIX)
-            if not self._has_ended(stored):
-                found.append(
-                    TokenInfo(identity, identity, stored.expires, stored.uses_left, stored.description, stored.control)
+            stored, token_id = _decoder.decode(kv.value), kv.key.removeprefix(PREFIX)
+            if not self._has_expired(stored):
+                tokens.append(
+                    TokenInfo(token_id, token_id, stored.expires, stored.uses_left, stored.description, stored.control)
                 )
-        return found
+        return tokens
 
-    async def revoke(self, identity: str, actor: str = "") -> bool:
+    async def revoke(self, token_id: str, actor: str = "") -> bool:
         """Remove a token; return whether it existed."""
-        kv = await self._store.get(PREFIX + identity)
+        kv = await self._store.get(PREFIX + token_id)
         if kv is None:
             return False
         await self._store.commit([Txn((Delete(kv.key),), Cause(0, actor))])
@@ -144,15 +143,15 @@ class JoinTokens:
 
     async def forget_ended(self) -> int:
         """Remove the expired tokens; return how many there were."""
-        ended = [kv for kv in (await self._store.range(PREFIX)).kvs if self._has_ended(_decoder.decode(kv.value))]
-        if ended:
-            ops = tuple(Delete(kv.key, expect=kv.mod_revision) for kv in ended)
+        expired = [kv for kv in (await self._store.range(PREFIX)).kvs if self._has_expired(_decoder.decode(kv.value))]
+        if expired:
+            ops = tuple(Delete(kv.key, expect=kv.mod_revision) for kv in expired)
             await self._store.commit([Txn(ops, Cause(0, "join-tokens"))])
-        return len(ended)
+        return len(expired)
 
     async def check(self, token: str, *, control: bool = False) -> None:
         """Validate a token without using it. Raises TokenError when a use of the token would be refused now."""
-        _, stored = await self._present(token)
+        _, stored = await self._load_valid(token)
         if control and not stored.control:
             raise TokenError(
                 f"the join token {token.partition('.')[0]} admits only nodes: create a token for control hosts with "
@@ -162,29 +161,29 @@ class JoinTokens:
     async def use(self, token: str, user: str) -> None:
         """Count one use of a token for `user`. Raises TokenError: it is unknown, wrong, expired or used up."""
         for _ in range(MAX_CONFLICT_RETRIES):
-            kv, stored = await self._present(token)
+            kv, stored = await self._load_valid(token)
             if stored.uses_left == UNLIMITED:
                 return
-            left = msgspec.structs.replace(stored, uses_left=stored.uses_left - 1)
-            put = Put(kv.key, msgspec.json.encode(left), expect=kv.mod_revision)
+            updated = msgspec.structs.replace(stored, uses_left=stored.uses_left - 1)
+            put = Put(kv.key, msgspec.json.encode(updated), expect=kv.mod_revision)
             (result,) = await self._store.commit([Txn((put,), Cause(0, user))])
             if isinstance(result, Committed):
                 return
         raise TokenError(f"too many nodes are joining with token {token.partition('.')[0]} at the same time: try again")
 
-    async def _present(self, token: str) -> tuple[KeyValue, _Stored]:
+    async def _load_valid(self, token: str) -> tuple[KeyValue, _StoredToken]:
         match = _PATTERN.fullmatch(token)
         if match is None:
             raise TokenError(
                 "the join token must have the format abcdef.0123456789abcdef: create a token with `steer token create`"
             )
-        identity, secret = match.groups()
-        kv = await self._store.get(PREFIX + identity)
-        stored = self._accepted(kv, identity, secret)
+        token_id, secret = match.groups()
+        kv = await self._store.get(PREFIX + token_id)
+        stored = self._validate(kv, token_id, secret)
         assert kv is not None
         return kv, stored
 
-    def _accepted(self, kv: KeyValue | None, identity: str, secret: str) -> _Stored:
+    def _validate(self, kv: KeyValue | None, token_id: str, secret: str) -> _StoredToken:
         # One answer for an unknown id and a wrong secret: neither can be probed for.
         unknown = TokenError(
             "unknown join token: it was revoked, has expired, or belongs to another cluster. Create a token with "
@@ -195,17 +194,17 @@ class JoinTokens:
         stored = _decoder.decode(kv.value)
         if not hmac.compare_digest(stored.hash, _hash(secret)):
             raise unknown
-        if self._has_ended(stored):
+        if self._has_expired(stored):
             raise TokenError(
-                f"the join token {identity} expired at {stored.expires}: create a new token with `steer token create`"
+                f"the join token {token_id} expired at {stored.expires}: create a new token with `steer token create`"
             )
         if stored.uses_left == 0:
             raise TokenError(
-                f"the join token {identity} has no uses left: create a new token with `steer token create`"
+                f"the join token {token_id} has no uses left: create a new token with `steer token create`"
             )
         return stored
 
-    def _has_ended(self, stored: _Stored) -> bool:
+    def _has_expired(self, stored: _StoredToken) -> bool:
         return parse_time(stored.expires) <= self._clock.now()
 
 

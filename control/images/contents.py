@@ -1,6 +1,6 @@
 """Content-addressed blobs, stored as files in the member's data directory.
 
-    sha256/HEX       whole and checked
+    sha256/HEX       complete and verified blobs
     arriving/ID      uploads in progress; removed when the member starts
 
 A file is renamed into place, once its bytes are on the disk and have the expected digest. Nothing here runs
@@ -23,13 +23,13 @@ from steersman.clock import Clock, Entropy
 
 CHUNK_BYTES: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond
 RESERVE: Final = 1 << 30  # bytes of the disk that stay free: the member's log is on it
-YOUNG_S: Final = 3600.0  # contents arrive before the name that keeps them, and may wait this long for it
+YOUNG_S: Final = 3600.0  # grace period for unreferenced blobs, which are uploaded before their tag
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 
 
 class ContentError(Exception):
-    """Contents can't be accepted; the message says why."""
+    """A blob was rejected. The message says why."""
 
 
 class RegistryFullError(ContentError):
@@ -41,51 +41,47 @@ class DigestError(ContentError):
 
 
 def is_digest(text: str) -> bool:
-    """Whether it is a digest that contents here can have."""
+    """Whether the text is a well-formed SHA-256 digest."""
     return _DIGEST.fullmatch(text) is not None
 
 
 class Contents:
-    """The files of one member.
-
-    Args:
-        limit: bytes that they may take together.
-    """
+    """The blob store of one member. `limit` is its maximum total size in bytes."""
 
     def __init__(self, folder: Path, limit: int, clock: Clock, entropy: Entropy) -> None:
-        self._whole, self._arriving = folder / "sha256", folder / "arriving"
+        self._blob_dir, self._upload_dir = folder / "sha256", folder / "arriving"
         self._limit = limit
         self._clock = clock
         self._entropy = entropy
         self._sizes: dict[str, int] | None = None  # digest -> bytes; read from the disk when first needed
         self._scanning = asyncio.Lock()
-        self._coming: dict[str, Arrival] = {}
+        self._uploads: dict[str, Arrival] = {}
 
-    async def _known(self) -> dict[str, int]:
+    async def _load_sizes(self) -> dict[str, int]:
         async with self._scanning:  # a second scan would delete the uploads that began after the first
             if self._sizes is None:
                 self._sizes = await asyncio.to_thread(self._scan)
         return self._sizes
 
     def _scan(self) -> dict[str, int]:
-        self._whole.mkdir(parents=True, exist_ok=True)
-        shutil.rmtree(self._arriving, ignore_errors=True)
-        self._arriving.mkdir()
-        return {f"sha256:{entry.name}": entry.stat().st_size for entry in os.scandir(self._whole)}
+        self._blob_dir.mkdir(parents=True, exist_ok=True)
+        shutil.rmtree(self._upload_dir, ignore_errors=True)
+        self._upload_dir.mkdir()
+        return {f"sha256:{entry.name}": entry.stat().st_size for entry in os.scandir(self._blob_dir)}
 
     def _path(self, digest: str) -> Path:
-        return self._whole / digest.removeprefix("sha256:")
+        return self._blob_dir / digest.removeprefix("sha256:")
 
     async def size(self, digest: str) -> int | None:
-        """How many bytes contents have; None: they are not here."""
-        return (await self._known()).get(digest)
+        """Return a blob's size in bytes, or None if this member does not have it."""
+        return (await self._load_sizes()).get(digest)
 
     async def used(self) -> int:
-        """Bytes that all contents take, also those still being uploaded."""
-        return sum((await self._known()).values()) + sum(arrival.size for arrival in self._coming.values())
+        """Return the total size of all blobs in bytes, including uploads in progress."""
+        return sum((await self._load_sizes()).values()) + sum(arrival.size for arrival in self._uploads.values())
 
     async def read(self, digest: str, offset: int = 0) -> AsyncIterator[bytes]:
-        """Contents that are here, from `offset` on. Raises FileNotFoundError."""
+        """Stream a blob, starting at `offset`. Raises FileNotFoundError."""
         file = await asyncio.to_thread(self._path(digest).open, "rb")
         try:
             await asyncio.to_thread(file.seek, offset)
@@ -95,25 +91,25 @@ class Contents:
             file.close()
 
     async def whole(self, digest: str) -> bytes:
-        """Contents that are here and small: a manifest. Raises FileNotFoundError."""
+        """Read a small blob, such as a manifest, into memory. Raises FileNotFoundError."""
         return await asyncio.to_thread(self._path(digest).read_bytes)
 
-    # --- arriving ---
+    # --- uploads ---
 
     async def arrival(self, expected: int = 0) -> Arrival:
-        """Begin to take contents, `expected` bytes if that is known. Raises NoRoomError."""
-        await self._known()
+        """Start an upload of `expected` bytes (0 if unknown). Raises RegistryFullError."""
+        await self._load_sizes()
         await self.check_room(expected)
-        arrival = Arrival(self, self._arriving / self._entropy.token(24))
-        self._coming[arrival.id] = arrival
+        arrival = Arrival(self, self._upload_dir / self._entropy.token(24))
+        self._uploads[arrival.id] = arrival
         return arrival
 
     def arriving(self, identity: str) -> Arrival | None:
         """An upload in progress, by its id."""
-        return self._coming.get(identity)
+        return self._uploads.get(identity)
 
     async def check_room(self, more: int) -> None:
-        """Check the available space. Raises NoRoomError unless there is room for this many more bytes."""
+        """Raise RegistryFullError unless there is space for `more` additional bytes."""
         used = await self.used()
         if used + more > self._limit:
             raise RegistryFullError(
@@ -121,7 +117,7 @@ class Contents:
                 f"{_gib(more)} GiB more are needed. Delete images with `steer image remove`, or raise "
                 "`--image-storage` on the members"
             )
-        free = shutil.disk_usage(self._whole).free
+        free = shutil.disk_usage(self._blob_dir).free
         if free - more < RESERVE:
             raise RegistryFullError(
                 f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
@@ -130,17 +126,17 @@ class Contents:
     def arrived(self, arrival: Arrival, digest: str) -> None:
         """Move uploaded contents into place. Runs in a thread."""
         arrival.path.replace(self._path(digest))
-        sync_directory(self._whole)
+        sync_directory(self._blob_dir)
 
     def end_arrival(self, arrival: Arrival, digest: str = "") -> None:
         """Record the end of an upload, which either stored contents under their digest or stored nothing."""
-        self._coming.pop(arrival.id, None)
+        self._uploads.pop(arrival.id, None)
         if digest and self._sizes is not None:
             self._sizes[digest] = arrival.size
 
     async def sweep(self, kept: Collection[str]) -> int:
         """Remove contents that are not in `kept`, except recent ones; return the bytes freed."""
-        known = await self._known()
+        known = await self._load_sizes()
         unused = [digest for digest in known if digest not in kept]
         removed = await asyncio.to_thread(self._remove_old, unused)
         return sum(known.pop(digest, 0) for digest in removed)
@@ -160,13 +156,13 @@ class Contents:
 
     async def remove(self, digests: Collection[str]) -> None:
         """Remove contents that are needed no longer, whatever their age."""
-        known = await self._known()
+        known = await self._load_sizes()
         for digest in digests:
             if known.pop(digest, None) is not None:
                 await asyncio.to_thread(self._path(digest).unlink, missing_ok=True)
 
     async def touch(self, digest: str) -> None:
-        """Contents that are here are about to be used again: they count as new."""
+        """Reset the age of a blob that is about to be reused, so that `sweep` keeps it."""
         await asyncio.to_thread(os.utime, self._path(digest))
 
 
@@ -180,13 +176,13 @@ class Arrival:
         self.size = 0
         self._hash = hashlib.sha256()
         self._file = path.open("wb")
-        self._checked = 0
+        self._space_checked_until = 0
 
     async def add(self, piece: bytes) -> None:
-        """Take the next bytes. Raises NoRoomError."""
-        if self.size + len(piece) > self._checked:
+        """Append a chunk. Raises RegistryFullError."""
+        if self.size + len(piece) > self._space_checked_until:
             await self._contents.check_room(len(piece))
-            self._checked = self.size + (64 << 20)
+            self._space_checked_until = self.size + (64 << 20)
         await asyncio.to_thread(self._write, piece)
         self.size += len(piece)
 
@@ -196,19 +192,19 @@ class Arrival:
 
     async def finish(self, digest: str = "") -> str:
         """Complete the upload and return its digest. Raises DigestError if that is not the expected one."""
-        found = f"sha256:{self._hash.hexdigest()}"
-        if digest and found != digest:
+        actual_digest = f"sha256:{self._hash.hexdigest()}"
+        if digest and actual_digest != digest:
             await self.give_up()
-            raise DigestError(f"digest mismatch: the content has the digest {found}, not {digest}")
+            raise DigestError(f"digest mismatch: the content has the digest {actual_digest}, not {digest}")
         try:
-            await asyncio.to_thread(self._keep, found)
+            await asyncio.to_thread(self._commit, actual_digest)
         except BaseException:
             await self.give_up()
             raise
-        self._contents.end_arrival(self, found)
-        return found
+        self._contents.end_arrival(self, actual_digest)
+        return actual_digest
 
-    def _keep(self, digest: str) -> None:
+    def _commit(self, digest: str) -> None:
         self._file.flush()
         os.fdatasync(self._file.fileno())
         self._file.close()

@@ -11,7 +11,7 @@ DOCKER_MANIFEST: Final = "application/vnd.docker.distribution.manifest.v2+json"
 DOCKER_INDEX: Final = "application/vnd.docker.distribution.manifest.list.v2+json"
 INDEXES: Final = frozenset((OCI_INDEX, DOCKER_INDEX))
 KNOWN: Final = frozenset((OCI_MANIFEST, OCI_INDEX, DOCKER_MANIFEST, DOCKER_INDEX))
-LIMIT: Final = 4 << 20  # bytes of one, as other registries have it
+LIMIT: Final = 4 << 20  # maximum manifest size in bytes, as in other registries
 
 
 class ManifestError(Exception):
@@ -46,7 +46,7 @@ def read(data: bytes, media_type: str = "") -> Manifest:
         if media_type in INDEXES:
             listed = document["manifests"]
             return Manifest(media_type, _digests(listed), (), 0, tuple(map(_platform, listed)))
-        # A layer with an address of its own is fetched there, and registries need not have it.
+        # A layer with `urls` is downloaded from there, so the registry need not store it.
         parts = [document["config"], *(layer for layer in document["layers"] if not layer.get("urls"))]
         return Manifest(media_type, (), _digests(parts), sum(int(part["size"]) for part in parts), ())
     except (ValueError, KeyError, TypeError, AttributeError) as error:

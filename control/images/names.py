@@ -19,12 +19,13 @@ class NamedImage(msgspec.Struct, frozen=True, rename="camel"):
     """A tagged image in the registry.
 
     Attributes:
-    name: the repository, whole: docker.io/library/web. It is a qualified name if the image belongs to a namespace.
-    digest: of the manifest, or of the index of several platforms' manifests.
-    size: bytes of everything that it names; what images share counts for each.
-    pushed: when, RFC 3339; by: who.
-    absent: manifests that its index lists, but that were not pushed with it.
-    namespace, namespace_uid: its owner; empty for a cluster-wide image.
+        name: the full repository, such as docker.io/library/web. It is qualified if the image belongs to a namespace.
+        digest: the digest of the manifest or the multi-platform index.
+        size: the total size in bytes. Shared layers count for each image.
+        pushed: the time of the push, in RFC 3339 format.
+        by: the user who pushed the image.
+        absent: manifests that the index lists, but that were not pushed.
+        namespace, namespace_uid: the owner. Empty for a cluster-wide image.
     """
 
     name: str
@@ -43,28 +44,28 @@ _decoder = msgspec.json.Decoder(NamedImage)
 
 
 class ImageNames:
-    """The names in a store."""
+    """Reads and writes image tags in the store."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def get(self, name: str, tag: str) -> NamedImage | None:
-        """What a name stands for, as this member knows it."""
-        found = self._store.peek(f"{PREFIX}{name}:{tag}")
-        return _decoder.decode(found.value) if found is not None else None
+        """Look up a tag in this member's copy of the store."""
+        kv = self._store.peek(f"{PREFIX}{name}:{tag}")
+        return _decoder.decode(kv.value) if kv is not None else None
 
     async def put(self, image: NamedImage) -> None:
-        """Name an image; the leader only. Raises StoreError."""
+        """Tag an image. Only the leader can do this. Raises StoreError."""
         key = f"{PREFIX}{image.name}:{image.tag}"
         await self._store.commit([Txn((Put(key, msgspec.json.encode(image)),), Cause(0, image.by))])
 
     async def remove(self, images: Sequence[NamedImage], actor: str) -> None:
-        """Forget names; the leader only. Raises StoreError."""
+        """Delete tags. Only the leader can do this. Raises StoreError."""
         deletes = tuple(Delete(f"{PREFIX}{image.name}:{image.tag}") for image in images)
         if deletes:
             await self._store.commit([Txn(deletes, Cause(0, actor))])
 
     def list(self, name: str = "") -> list[NamedImage]:
-        """All of them, or one repository's, by name and tag."""
+        """List all images, or those of one repository, sorted by name and tag."""
         prefix = f"{PREFIX}{name}:" if name else PREFIX
         return [_decoder.decode(kv.value) for kv in self._store.present(prefix).kvs]

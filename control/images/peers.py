@@ -1,6 +1,6 @@
-"""Copies images' contents between this member and the others, in both directions.
+"""Copies image blobs between this member and the others, in both directions.
 
-Members know each other by their certificates. A call has a connection of its own: there are few, and long ones.
+Members authenticate with their certificates. Calls are rare and long, so each opens its own connection.
 """
 
 from __future__ import annotations
@@ -73,9 +73,9 @@ class Peers:
                 ssl=tls,
                 server_hostname=SERVICE_NAMES[0],
                 allow_redirects=False,
-            ) as answer,
+            ) as response,
         ):
-            yield answer
+            yield response
 
     def _tls(self) -> ssl.SSLContext:
         context = ssl.create_default_context(cafile=str(self._pki.ca_certificate))
@@ -83,15 +83,15 @@ class Peers:
         return context
 
     async def fetch(self, digest: str, contents: Contents, members: Sequence[str] = ()) -> bool:
-        """Copy contents from the first of `members` (none named: of all) that has them. Raises NoRoomError."""
+        """Download a blob from the first of `members` (default: all) that has it. Raises RegistryFullError."""
         for member in members or self.names:
             try:
-                async with self.request(member, "GET", CONTENTS_PATH + digest) as answer:
-                    if answer.status != 200:
+                async with self.request(member, "GET", CONTENTS_PATH + digest) as response:
+                    if response.status != 200:
                         continue
-                    arrival = await contents.arrival(answer.content_length or 0)
+                    arrival = await contents.arrival(response.content_length or 0)
                     try:
-                        async for piece in answer.content.iter_chunked(1 << 20):
+                        async for piece in response.content.iter_chunked(1 << 20):
                             await arrival.add(piece)
                     except BaseException:
                         await arrival.give_up()
@@ -103,18 +103,20 @@ class Peers:
         return False
 
     async def copied(self, digests: Sequence[str]) -> list[str]:
-        """Have every other member copy contents from this one; return those that now have them all."""
+        """Ask every other member to download blobs from this member. Return the members that succeeded."""
 
         async def copy(member: str) -> bool:
             request = {"from": self._name, "digests": list(digests)}
             try:
-                async with self.request(member, "POST", COPIES_PATH, aiohttp.JsonPayload(request)) as answer:
-                    if answer.status != 200:
-                        log.warning("member %s cannot store an image: %s", member, (await answer.text())[:500])
-                    return answer.status == 200
+                async with self.request(member, "POST", COPIES_PATH, aiohttp.JsonPayload(request)) as response:
+                    if response.status != 200:
+                        log.warning("member %s cannot store an image: %s", member, (await response.text())[:500])
+                    return response.status == 200
             except (OSError, aiohttp.ClientError, TimeoutError, ContentError) as error:
                 log.warning("cannot replicate an image to member %s: %s", member, error or type(error).__name__)
                 return False
 
         names = self.names
-        return [name for name, has in zip(names, await asyncio.gather(*map(copy, names)), strict=True) if has]
+        return [
+            name for name, succeeded in zip(names, await asyncio.gather(*map(copy, names)), strict=True) if succeeded
+        ]

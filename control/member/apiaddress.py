@@ -94,11 +94,17 @@ async def _publish(client: AsyncClient, address: str, slices: list[Document]) ->
         await _apply(client, [service(address)])
     current = await client.get(Service, NAME, NAMESPACE)
     owner = {"apiVersion": "v1", "kind": "Service", "name": NAME, "uid": current.uid}
-    await _apply(client, [piece | {"metadata": piece["metadata"] | {"ownerReferences": [owner]}} for piece in slices])
-    wanted = {piece["metadata"]["name"] for piece in slices}
-    for piece in await client.list("endpointslices", NAMESPACE, labels=f"{_LABEL}={NAME}"):
-        if piece["metadata"]["name"] not in wanted:
-            await client.delete("endpointslices", piece["metadata"]["name"], NAMESPACE)
+    await _apply(
+        client,
+        [
+            endpoint_slice | {"metadata": endpoint_slice["metadata"] | {"ownerReferences": [owner]}}
+            for endpoint_slice in slices
+        ],
+    )
+    desired_names = {endpoint_slice["metadata"]["name"] for endpoint_slice in slices}
+    for endpoint_slice in await client.list("endpointslices", NAMESPACE, labels=f"{_LABEL}={NAME}"):
+        if endpoint_slice["metadata"]["name"] not in desired_names:
+            await client.delete("endpointslices", endpoint_slice["metadata"]["name"], NAMESPACE)
     status = {"status": {"loadBalancer": {"ingress": [{"ip": current.spec.load_balancer_ip, "ipMode": "VIP"}]}}}
     await client.patch(Service, NAME, status, NAMESPACE, subresource="status")
 

@@ -3,10 +3,9 @@
 They are the system namespaces, the API's Service, the DNS address, and the default roles, storage class, ingress
 class, priority levels and FlowSchemas.
 
-The leader makes what is missing at the start of each term, and keeps the endpoints of `default/kubernetes` equal to the
-members that announced themselves. It is all ordinary objects, written by the ordinary handlers. If the Service of the
-API or of DNS is deleted, it is recreated within seconds, because without them no pod finds anything; all else comes
-back at the next term.
+The leader creates missing objects at the start of each term, and keeps the endpoints of `default/kubernetes` in sync
+with the members. These are ordinary objects, written through the API. The API and DNS Services are recreated within
+seconds of a deletion, because all pods depend on them. The other objects are recreated in the next term.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ log = logging.getLogger("control.bootstrap")
 NAMESPACES: Final = ("default", "kube-system", "kube-public", "kube-node-lease")
 ACTOR: Final = builtin_definitions.MANAGER
 SERVICE_RANGE: Final = "kubernetes"  # the ServiceCIDR that publishes --service-cidr
-LOOK_EVERY_S: Final = 1.0  # how often the leader looks which members can be reached, and what was deleted
+LOOK_EVERY_S: Final = 1.0  # how often the leader checks for unreachable members and deleted objects
 _API_LABEL: Final = "kubernetes.io/service-name"
 
 
@@ -54,11 +53,11 @@ def first_address(service_cidr: str) -> str:
 
 
 def objects(service_cidr: str, dns_ip: str) -> list[Document]:
-    """What must be there, in the order in which it can be made."""
-    found: list[Document] = [
+    """Return the initial objects, in creation order."""
+    documents: list[Document] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in NAMESPACES
     ]
-    found += [
+    documents += [
         {
             "apiVersion": "scheduling.k8s.io/v1",
             "kind": "PriorityClass",
@@ -68,7 +67,7 @@ def objects(service_cidr: str, dns_ip: str) -> list[Document]:
         }
         for name, (value, description) in SYSTEM_CLASSES.items()
     ]
-    found.append(
+    documents.append(
         {
             "apiVersion": "networking.k8s.io/v1",
             "kind": "ServiceCIDR",
@@ -76,7 +75,7 @@ def objects(service_cidr: str, dns_ip: str) -> list[Document]:
             "spec": {"cidrs": [service_cidr]},
         }
     )
-    return [*found, *services(service_cidr, dns_ip)]
+    return [*documents, *services(service_cidr, dns_ip)]
 
 
 def storage_class(*, default: bool) -> Document:
@@ -128,10 +127,9 @@ def _service(namespace: str, name: str, labels: dict[str, str], address: str, po
 
 
 def api_endpoints(rest_addresses: Sequence[str]) -> list[Document]:
-    """The EndpointSlices of default/kubernetes: where the members serve REST (host:port).
+    """Return the EndpointSlices of default/kubernetes for the members' REST addresses (host:port).
 
-    One slice for each port, because all endpoints of a slice have the same ones; members on hosts of their own share
-    one.
+    There is one slice per port, because all endpoints of a slice share its ports.
     """
     hosts: dict[int, list[str]] = {}
     for address in sorted(set(rest_addresses)):
@@ -158,70 +156,71 @@ def api_endpoints(rest_addresses: Sequence[str]) -> list[Document]:
 
 
 async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance_on_nodes: bool = False) -> None:
-    """Make what is missing. Raises ApiError when the store refuses; what conflicts with a user's object is only
-    logged.
+    """Create the missing initial objects. Raises ApiError if the store is unavailable, and only logs conflicts.
 
     `balance_on_nodes` takes effect only in a new cluster, so that an upgrade exposes no Service that was pending.
     The trash for volumes is likewise turned on only in a new cluster.
     """
     client = client.acting_as(ACTOR)
-    wanted = objects(service_cidr, dns_ip)
+    desired = objects(service_cidr, dns_ip)
     settings = {trash.PERIOD: trash.DEFAULT_PERIOD} | ({nodebalancer.ENABLED: "true"} if balance_on_nodes else {})
-    wanted[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings
-    # Namespaces first, by themselves: what is in them needs them there.
-    # a cluster that has chosen another keeps it
-    default = not any(map(is_default, await client.list("storageclasses")))
-    classes = [one["metadata"].get("annotations") or {} for one in await client.list("ingressclasses")]
-    first = not any(annotations.get(DEFAULT_INGRESS_CLASS) == "true" for annotations in classes)
-    chosen = [storage_class(default=default), ingress_class(default=first)]
-    for group in (wanted[: len(NAMESPACES)], [*wanted[len(NAMESPACES) :], *chosen]):
-        for what, error in (await _make_missing(client, group)).items():
-            log.warning("cannot create %s: %s", what, error)
+    desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings
+    # A cluster that already has a default class keeps it.
+    needs_storage_default = not any(map(is_default, await client.list("storageclasses")))
+    class_annotations = [
+        existing["metadata"].get("annotations") or {} for existing in await client.list("ingressclasses")
+    ]
+    needs_ingress_default = not any(
+        annotations.get(DEFAULT_INGRESS_CLASS) == "true" for annotations in class_annotations
+    )
+    builtin_classes = [storage_class(default=needs_storage_default), ingress_class(default=needs_ingress_default)]
+    # Namespaces are created first, because other objects are in them.
+    for group in (desired[: len(NAMESPACES)], [*desired[len(NAMESPACES) :], *builtin_classes]):
+        for object_name, error in (await _create_missing(client, group)).items():
+            log.warning("cannot create %s: %s", object_name, error)
     await _publish_service_cidrs(client)
     await roles.ensure(client)
     await upkeep.ensure(client)
 
 
-async def _make_missing(client: AsyncClient, wanted: Sequence[Document]) -> dict[str, str]:
-    """Make those of the objects that are not there; return what cannot be made, and why. Raises ApiError."""
-    missing = [document for document in wanted if not await _exists(client, document)]
+async def _create_missing(client: AsyncClient, desired: Sequence[Document]) -> dict[str, str]:
+    """Create the objects that do not exist, and return an error message for each failure. Raises ApiError."""
+    missing = [document for document in desired if not await _exists(client, document)]
     if not missing:
         return {}
     problems = {}
     results = await client.batch([client.create_request(document) for document in missing])
     for document, result in zip(missing, results, strict=True):
-        what = f"{document['kind']} {document['metadata']['name']}"
+        object_name = f"{document['kind']} {document['metadata']['name']}"
         if result.error is None:
-            log.info("created %s", what)
+            log.info("created %s", object_name)
         elif result.error.reason == "ServiceUnavailable":
             raise result.error
         elif result.error.reason != "AlreadyExists":
-            problems[what] = str(result.error)
+            problems[object_name] = str(result.error)
     return problems
 
 
 async def keep_services(
     client: AsyncClient, store: Store, service_cidr: str, dns_ip: str, every_s: float = LOOK_EVERY_S
 ) -> None:
-    """Make the Services of the API and of DNS again when somebody deletes them, until cancelled."""
+    """Recreate the API and DNS Services whenever they are deleted, until cancelled."""
     client = client.acting_as(ACTOR)
-    wanted, reported = services(service_cidr, dns_ip), dict[str, str]()
+    desired, reported = services(service_cidr, dns_ip), dict[str, str]()
     while True:
-        problems = await _make_missing(client, [one for one in wanted if not _is_stored(store, one)])
-        for what, error in problems.items() - reported.items():
-            log.warning("cannot create %s: %s", what, error)
+        problems = await _create_missing(client, [service for service in desired if not _is_stored(store, service)])
+        for object_name, error in problems.items() - reported.items():
+            log.warning("cannot create %s: %s", object_name, error)
         reported = problems
         await asyncio.sleep(every_s)
 
 
 async def keep_definitions(client: AsyncClient) -> None:
-    """Make the kinds of the Gateway API unless they are installed already, PythonPolicy, and the class that is served
-    here; then wait until cancelled.
-    """
+    """Create the missing Gateway API and PythonPolicy CRDs and the built-in GatewayClass, then wait until cancelled."""
     client = client.acting_as(ACTOR)
-    for what, error in (await _make_missing(client, [*definitions(), policies.definition()])).items():
-        log.warning("cannot create %s: %s", what, error)
-    while await _make_missing(client, [gateway_class()]):  # its kind is served a moment after the definition was made
+    for object_name, error in (await _create_missing(client, [*definitions(), policies.definition()])).items():
+        log.warning("cannot create %s: %s", object_name, error)
+    while await _create_missing(client, [gateway_class()]):  # the kind is served shortly after its CRD is created
         await asyncio.sleep(LOOK_EVERY_S)
     await asyncio.Event().wait()
 
@@ -244,35 +243,35 @@ async def keep_api_published(
     published: Sequence[str] | None = None
     while True:
         changed = members.changed
-        there = {member.name: member.reachable for member in status().members}
-        for name in members.announced.keys() - there.keys():
+        reachable = {member.name: member.reachable for member in status().members}
+        for name in members.announced.keys() - reachable.keys():
             await members.forget(name, ACTOR)
-        present = sorted(addresses.rest for name, addresses in members.announced.items() if there.get(name))
-        slices = api_endpoints(present)
-        if present != published or not all(_is_stored(store, one) for one in slices):
-            await publish_api(client, present)
-            published = present
+        rest_addresses = sorted(addresses.rest for name, addresses in members.announced.items() if reachable.get(name))
+        slices = api_endpoints(rest_addresses)
+        if rest_addresses != published or not all(_is_stored(store, endpoint_slice) for endpoint_slice in slices):
+            await publish_api(client, rest_addresses)
+            published = rest_addresses
         with suppress(TimeoutError):
             async with asyncio.timeout(LOOK_EVERY_S):
                 await changed.wait()
 
 
 async def publish_api(client: AsyncClient, rest_addresses: Sequence[str]) -> None:
-    """Make the endpoints of default/kubernetes those of the members. Raises ApiError."""
+    """Set the endpoints of default/kubernetes to the members' addresses. Raises ApiError."""
     if not rest_addresses:
         return
     client = client.acting_as(ACTOR)
-    wanted = {document["metadata"]["name"]: document for document in api_endpoints(rest_addresses)}
+    desired = {document["metadata"]["name"]: document for document in api_endpoints(rest_addresses)}
     listed = await client.list("endpointslices", "default", labels=f"{_API_LABEL}=kubernetes")
-    present = {item["metadata"]["name"]: item for item in listed}
-    for name, document in wanted.items():
-        held = present.get(name)
-        if held is None:
+    existing = {item["metadata"]["name"]: item for item in listed}
+    for name, document in desired.items():
+        current = existing.get(name)
+        if current is None:
             await client.create(document)
-        elif any(held.get(key) != document[key] for key in ("endpoints", "ports")):
-            document["metadata"]["resourceVersion"] = held["metadata"]["resourceVersion"]
+        elif any(current.get(key) != document[key] for key in ("endpoints", "ports")):
+            document["metadata"]["resourceVersion"] = current["metadata"]["resourceVersion"]
             await client.update(document)
-    for name in present.keys() - wanted.keys():
+    for name in existing.keys() - desired.keys():
         await client.delete("endpointslices", name, "default")
 
 

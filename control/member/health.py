@@ -1,8 +1,8 @@
-"""The checks behind `/livez`, `/readyz` and `/healthz`: each returns None, or what is wrong.
+"""The checks behind `/livez`, `/readyz` and `/healthz`. Each returns an error message, or None if it passes.
 
-They have Kubernetes' names where Kubernetes checks the same. What its hooks do after a start is done here by leaders,
-once for the cluster, which leaves objects behind, or by a part of the member that follows objects, which knows when it
-has caught up. A member without a leader is alive, since no restart helps it, but not ready.
+Checks have the same names as their Kubernetes equivalents. A post-start hook passes once the leader has created the
+corresponding objects, or once the corresponding informer has synced. A member without a leader is not ready, but it is
+live, because a restart would not help.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from control.raft.interface import RaftStatus
 from control.store.interface import StoreError
 
 HOOK_PREFIX: Final = "poststarthook/"
-# What leaders make, by where it is stored: kind, namespace, and a name that users cannot delete; "": not all of the
-# kind.
+# The object that shows that a hook is complete: kind, namespace, and a name that users cannot delete. An empty name
+# matches any object of the kind.
 BOOTSTRAP_HOOKS: Final[Mapping[str, tuple[str, str, str]]] = {
     f"{HOOK_PREFIX}bootstrap-controller": ("Namespace", "", "default"),
     f"{HOOK_PREFIX}scheduling/bootstrap-system-priority-classes": ("PriorityClass", "", ""),
@@ -33,7 +33,7 @@ BOOTSTRAP_HOOKS: Final[Mapping[str, tuple[str, str, str]]] = {
     f"{HOOK_PREFIX}apiservice-status-available-controller": ("APIService", "", ""),
     "autoregister-completion": ("APIService", "", ""),
 }
-# What Kubernetes starts to follow objects, by the part of a member that does it.
+# Kubernetes' informer hooks, by the component that does the same work here.
 INFORMER_HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
     "custom resources": ("start-apiextensions-informers", "start-apiextensions-controllers", "crd-informer-synced"),
     "aggregation": (
@@ -42,7 +42,7 @@ INFORMER_HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-# What looks into the member's own store, and so needs nothing but that.
+# Hooks that need only the member's own store.
 STORE_HOOKS: Final = ("generic-apiserver-start-informers", "start-kube-apiserver-admission-initializer")
 
 
@@ -52,13 +52,15 @@ def checks(
     prepared_term: Callable[[], int],
     caught_up: Mapping[str, Callable[[], bool]],
 ) -> Checks:
-    """`prepared_term` returns the term that this member began to lead with everything in place; `caught_up` returns, by
-    a part's name, whether it knows all objects that it follows.
-    """
-    made: set[str] = set()
+    """Build the liveness and readiness checks.
 
-    async def well() -> str | None:
-        return None  # an answer is all that is asked for: it needs the loop, which writes the log, too
+    `prepared_term` returns the term for which this member has finished initializing as the leader. `caught_up` tells
+    for each component whether its informers have synced.
+    """
+    completed_hooks: set[str] = set()
+
+    async def responsive() -> str | None:
+        return None  # any response shows that the event loop, which also writes the log, is running
 
     async def own_store() -> str | None:
         return raft_status().problem or None
@@ -66,7 +68,7 @@ def checks(
     async def leader() -> str | None:
         return None if context.leadership.leader else "no leader is known"
 
-    async def begun() -> str | None:
+    async def initialized() -> str | None:
         if context.leadership.is_self and prepared_term() != context.leadership.term:
             return "this member has just become the leader and is still initializing"
         return None
@@ -80,37 +82,37 @@ def checks(
         return None
 
     def hook(name: str) -> Check:
-        kind, namespace, wanted = BOOTSTRAP_HOOKS[name]
+        kind, namespace, object_name = BOOTSTRAP_HOOKS[name]
 
-        async def ask() -> str | None:
-            if name not in made and context.leadership.leader:
-                if not context.store.present(context.registry.find(kind=kind).key(namespace, wanted)).kvs:
-                    return f"the leader has not created the initial {kind} {wanted} yet".rstrip() + " yet"
-                made.add(name)
+        async def check() -> str | None:
+            if name not in completed_hooks and context.leadership.leader:
+                if not context.store.present(context.registry.find(kind=kind).key(namespace, object_name)).kvs:
+                    return f"the leader has not created the initial {kind} {object_name} yet".rstrip() + " yet"
+                completed_hooks.add(name)
             return None
 
-        return ask
+        return check
 
-    def followed(*parts: str) -> Check:
-        async def ask() -> str | None:
+    def synced(*parts: str) -> Check:
+        async def check() -> str | None:
             behind = [part for part in parts if not caught_up[part]()]
             return f"still loading: {', '.join(behind)}" if behind else None
 
-        return ask
+        return check
 
     live = {
-        "ping": well,
-        "log": well,
+        "ping": responsive,
+        "log": responsive,
         "etcd": own_store,
         **{f"{HOOK_PREFIX}{name}": own_store for name in STORE_HOOKS},
-        **{f"{HOOK_PREFIX}{name}": followed(part) for part, names in INFORMER_HOOKS.items() for name in names},
+        **{f"{HOOK_PREFIX}{name}": synced(part) for part, names in INFORMER_HOOKS.items() for name in names},
         **{name: hook(name) for name in BOOTSTRAP_HOOKS},
     }
     ready = {
         **live,
-        "informer-sync": followed(*INFORMER_HOOKS),
+        "informer-sync": synced(*INFORMER_HOOKS),
         "leader": leader,
-        "bootstrap": begun,
+        "bootstrap": initialized,
         "etcd-readiness": linearizable,
     }
     return Checks(live, ready)

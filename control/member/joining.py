@@ -1,13 +1,12 @@
 """Joins a running cluster: fetches the cluster ID and membership that a new member needs before it starts Raft.
 
-`steer-control run --join HOST:7443,…` on an empty data folder asks the members there, over gRPC with this member's
-certificate, who belongs to the cluster, and waits until an administrator has added it (`steer cluster add`). It takes
-the cluster's id from them and nothing else: the log comes by Raft, as to any learner. With the id it refuses the
-members of any other cluster, as those of a lost one that this one was recovered from, which might otherwise get its
-vote.
+With an empty data directory, `steer-control run --join HOST:7443,…` asks those members for the membership, over gRPC
+with its own certificate. It then waits until an administrator has added it (`steer cluster add`). It takes only the
+cluster ID from the response, and receives the log through Raft like any learner. The ID lets it reject members of other
+clusters. Otherwise a member of the old cluster could get its vote after a recovery.
 
-A member that votes already is not let in with an empty folder: what it had promised is gone with the old one. Once the
-data folder holds a log, `--join` is ignored.
+A voter cannot rejoin with an empty directory, because it has lost its votes and acknowledged entries. Once the data
+directory contains a log, `--join` is ignored.
 
 A member that has run before (`record`) joins the members that it last knew, even if it has `--initial-cluster`.
 """
@@ -34,11 +33,11 @@ log = logging.getLogger("control.joining")
 
 ASK_EVERY_S: Final = 0.5  # how often to check whether this member was added meanwhile: an administrator waits for it
 ASK_TIMEOUT_S: Final = 5.0
-REMIND_EVERY_S: Final = 30.0  # how often the log says what is waited for
+REMIND_EVERY_S: Final = 30.0  # how often the reason for waiting is logged again
 
 
 def has_log(data_dir: Path) -> bool:
-    """Whether the folder holds a member's log: then it knows its cluster."""
+    """Whether the data directory contains a Raft log, and so already belongs to a cluster."""
     return any((data_dir / "raft").glob("snapshot-*"))
 
 
@@ -73,9 +72,9 @@ async def join(config: MemberConfig, clock: Clock) -> MemberConfig:
         log.warning("%s has no Raft log, although this member has run before: is its disk mounted?", config.data_dir)
     config = replace(config, join=tuple(servers), initial_cluster={})
     ensure_valid(pki, config.name, clock)
-    found = credentials(pki.ca_certificate, pki.certificate, pki.key)
+    tls = credentials(pki.ca_certificate, pki.certificate, pki.key)
     logged, logged_at = "", 0.0
-    async with AsyncClient(GrpcTransport(config.join, found, clock=clock)) as client:
+    async with AsyncClient(GrpcTransport(config.join, tls, clock=clock)) as client:
         while True:
             try:
                 members = await client.members(timeout=ASK_TIMEOUT_S)
@@ -94,22 +93,22 @@ async def join(config: MemberConfig, clock: Clock) -> MemberConfig:
 
 
 def reason_to_wait(config: MemberConfig, members: pb.MembersResponse) -> str:
-    """What is missing before this member may join; empty: nothing.
+    """Return the reason why this member cannot join yet, or "" if it can.
 
     Raises:
         ConfigError: waiting would not help.
     """
-    mine = next((member for member in members.members if member.name == config.name), None)
-    if mine is None:
+    this_member = next((member for member in members.members if member.name == config.name), None)
+    if this_member is None:
         return f"run `steer cluster add {config.name} {config.raft_listen}`"
-    if mine.role != pb.Member.LEARNER:
+    if this_member.role != pb.Member.LEARNER:
         raise ConfigError(
             f"{config.name} is already a voter in cluster {members.cluster_id}, but {config.data_dir} is empty, so "
             f"its Raft state is lost. Run `steer cluster remove {config.name}`, then add the member again"
         )
-    if mine.raft_address != config.raft_listen:
+    if this_member.raft_address != config.raft_listen:
         raise ConfigError(
-            f"{config.name} was added with the address {mine.raft_address}, but listens on {config.raft_listen}: "
+            f"{config.name} was added with the address {this_member.raft_address}, but listens on {config.raft_listen}: "
             "correct --raft-listen, or remove the member and add it with the right address"
         )
     return ""

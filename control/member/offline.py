@@ -123,16 +123,16 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
     try:
         for data_dir in data_dirs if apply else ():
             recovery.finish_replacement(data_dir)
-        found = [recovery.inspect(data_dir) for data_dir in {path.resolve(): path for path in data_dirs}.values()]
-        chosen = recovery.most_advanced(found)
-        for one in found:
-            mark = "→" if one is chosen else " "
+        survivors = [recovery.inspect(data_dir) for data_dir in {path.resolve(): path for path in data_dirs}.values()]
+        chosen = recovery.most_advanced(survivors)
+        for survivor in survivors:
+            mark = "→" if survivor is chosen else " "
             click.echo(
-                f"{mark} {one.data_dir}: cluster {one.membership.cluster_id}, term {one.term}, last entry "
-                f"{one.last_index} of term "
-                f"{one.last_term}, known committed {one.commit}, revision {one.revision}, {one.keys} keys"
+                f"{mark} {survivor.data_dir}: cluster {survivor.membership.cluster_id}, term {survivor.term}, last entry "
+                f"{survivor.last_index} of term "
+                f"{survivor.last_term}, known committed {survivor.commit}, revision {survivor.revision}, {survivor.keys} keys"
             )
-        for line in recovery.assess(chosen, len(found)):
+        for line in recovery.assess(chosen, len(survivors)):
             click.echo(line)
         if not apply:
             click.echo(
@@ -143,11 +143,11 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
         check_name("--name", name)
         check_address("--raft-address", raft_address)
         cluster_id = SystemEntropy().token(16)
-        aside = recovery.recover(chosen, name, raft_address, cluster_id)
+        old_log = recovery.recover(chosen, name, raft_address, cluster_id)
     except (ConfigError, RecoveryError, StoreError, OSError) as error:
         fail(error)
     click.echo(
         f"member/{name} is now the only member of the new cluster {cluster_id}, in {chosen.data_dir}. The old log was "
-        f"moved to {aside}. Start the member, then add the other members with `steer cluster add`, each with an empty "
+        f"moved to {old_log}. Start the member, then add the other members with `steer cluster add`, each with an empty "
         "data directory."
     )

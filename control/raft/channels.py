@@ -39,7 +39,7 @@ def open_channel(address: str, name: str, tls: TlsFiles) -> grpc.aio.Channel:
 
 
 def channel_credentials(tls: TlsFiles) -> grpc.ChannelCredentials:
-    """Read the files of a client."""
+    """Load the client's TLS credentials."""
     return grpc.ssl_channel_credentials(tls.ca.read_bytes(), tls.key.read_bytes(), tls.certificate.read_bytes())
 
 
@@ -57,21 +57,21 @@ def server_credentials(tls: TlsFiles) -> grpc.ServerCredentials:
         key, certificate, ca = files
         return grpc.ssl_server_certificate_configuration([(key, certificate)], root_certificates=ca)
 
-    present = [read()]
-    one_at_a_time = threading.Lock()
+    current = [read()]
+    lock = threading.Lock()
 
     def changed() -> grpc.ServerCertificateConfiguration | None:
-        with one_at_a_time:
+        with lock:
             try:
-                found = read()
-            except OSError:  # being replaced just now: the old ones serve
+                files = read()
+            except OSError:  # the files are being replaced, so keep the current certificates
                 return None
-            if found == present[0]:
+            if files == current[0]:
                 return None
-            present[0] = found
-            return configuration(found)
+            current[0] = files
+            return configuration(files)
 
-    return grpc.dynamic_ssl_server_credentials(configuration(present[0]), changed, require_client_authentication=True)
+    return grpc.dynamic_ssl_server_credentials(configuration(current[0]), changed, require_client_authentication=True)
 
 
 def reason_of(error: BaseException) -> str:

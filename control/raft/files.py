@@ -3,8 +3,8 @@
 The narrow interface is what makes durability testable: `MemoryFiles` knows exactly which bytes were synced, can lose
 everything else in a crash (whole, in part, or torn in the middle), flip bits, run full and fail to sync.
 
-Rules that the callers keep, and `MemoryFiles` enforces by forgetting: bytes are durable after `File.sync`; a name
-(created, renamed, removed) is durable after `Files.sync_folder`.
+Data is durable only after `File.sync`. Creating, renaming or removing a file is durable only after `Files.sync_folder`.
+`MemoryFiles` enforces both rules by dropping everything else in a crash.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ class File(Closeable, Protocol):
         ...
 
     def reserve(self, size: int) -> None:
-        """Make the file at least `size` bytes long, zeros at the end, with room on the disk for all of it."""
+        """Extend the file with zeros to at least `size` bytes, and allocate the disk space."""
         ...
 
     def truncate(self, size: int) -> None:
-        """Cut the file."""
+        """Truncate the file to `size` bytes."""
         ...
 
     def sync(self) -> None:
@@ -55,14 +55,14 @@ class File(Closeable, Protocol):
 
 
 class Files(Protocol):
-    """One folder of files."""
+    """A directory of files."""
 
     def describe(self, name: str) -> str:
-        """Where the file is, for messages to people."""
+        """Return the file's location, for error messages."""
         ...
 
     def lock(self) -> Closeable:
-        """Keep other processes off the folder until closed. Raises OSError when one uses it already."""
+        """Lock the directory until the result is closed. Raises OSError if another process holds the lock."""
         ...
 
     def names(self) -> list[str]:
@@ -74,7 +74,7 @@ class Files(Protocol):
         ...
 
     def rename(self, old: str, new: str) -> None:
-        """Give a file another name, replacing what had it."""
+        """Rename a file, replacing any file with the new name."""
         ...
 
     def remove(self, name: str) -> None:
@@ -82,11 +82,11 @@ class Files(Protocol):
         ...
 
     def sync_folder(self) -> None:
-        """Make names durable."""
+        """Make the directory entries durable."""
         ...
 
     def free(self) -> int:
-        """Bytes of room that the disk has left; others may take them."""
+        """Return the free disk space in bytes. Other processes may use it at any time."""
         ...
 
 
@@ -129,7 +129,7 @@ class OsFile:
 
 
 class OsFiles:
-    """A folder of the operating system, created when it is not there."""
+    """A real directory, which is created if it does not exist."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -168,12 +168,12 @@ class OsFiles:
             os.close(fd)
 
     def free(self) -> int:
-        found = os.statvfs(self.folder)
-        return found.f_bavail * found.f_frsize
+        stats = os.statvfs(self.folder)
+        return stats.f_bavail * stats.f_frsize
 
 
 class MemoryFile:
-    """A file in memory: what a reader sees, what the disk has, and the writes between the two."""
+    """An in-memory file that tracks its visible content, its durable content and its unsynced writes."""
 
     def __init__(self, disk: MemoryFiles) -> None:
         self._disk = disk
@@ -258,33 +258,33 @@ class MemoryFiles:
         return sys.maxsize if self.capacity is None else max(0, self.capacity - self.used)
 
     def spend(self, size: int) -> None:
-        """Take room on the disk (or give it back). Raises OSError (ENOSPC) when there is none."""
+        """Allocate disk space, or free it if `size` is negative. Raises OSError (ENOSPC) if the disk is full."""
         if size > 0 and self.capacity is not None and self.used + size > self.capacity:
             raise OSError(errno.ENOSPC, "No space left on device")
         self.used += size
 
     def before_sync(self) -> None:
-        """Fail if syncing is to fail."""
+        """Raise the injected sync error, if any."""
         if self.fail_sync is not None:
             raise self.fail_sync
 
     def crash(
         self, survives: Callable[[], float] = lambda: 0.0, spoils: Callable[[bytes], bytes] = lambda data: data
     ) -> None:
-        """Lose power: what was not synced is gone, except for the fraction of each write that `survives` says.
+        """Simulate a power loss, which drops unsynced writes and directory entries.
 
-        0 loses a write, 1 keeps it, anything between keeps its beginning only (a torn write); `spoils` turns what
-        survives into what the disk then holds. Names are lost likewise with what was not synced of the folder.
+        `survives` returns the fraction of each unsynced write to keep: 0 loses it, 1 keeps it, and a value in between
+        keeps a prefix (a torn write). `spoils` can corrupt the surviving bytes.
         """
         self._files = dict(self._durable_names)
         self.used = 0
         for file in self._files.values():
             content = bytearray(file.durable)
             for offset, data in file.unsynced:
-                kept = spoils(data[: int(len(data) * survives())])
-                if kept:
+                surviving = spoils(data[: int(len(data) * survives())])
+                if surviving:
                     content.extend(bytes(max(0, offset - len(content))))
-                    content[offset : offset + len(kept)] = kept
+                    content[offset : offset + len(surviving)] = surviving
             file.content = content
             file.durable = bytes(content)
             file.unsynced = []

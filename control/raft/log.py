@@ -27,7 +27,7 @@ class Log:
     """Entries after `offset`, contiguous."""
 
     def __init__(self, snapshot: SnapshotMeta, entries: Sequence[Entry] = ()) -> None:
-        """Begin with what the disk holds: a snapshot, and entries of which some may come before its end."""
+        """Initialize the log from the stored snapshot and entries, which may overlap."""
         self._entries: list[Entry] = list(entries)
         if self._entries and self._entries[0].index <= snapshot.index:
             base = self._entries.pop(0)
@@ -58,14 +58,14 @@ class Log:
         return None
 
     def slice(self, after: int, upto: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries after `after` up to `upto`, at most `max_bytes` of them but always one if there is one."""
-        found = self._entries[after - self.offset : upto - self.offset]
+        """Return the entries in (`after`, `upto`], limited to `max_bytes`. The first entry may exceed the limit."""
+        entries = self._entries[after - self.offset : upto - self.offset]
         total = 0
-        for count, entry in enumerate(found):
+        for count, entry in enumerate(entries):
             total += size(entry)
             if total > max_bytes and count > 0:
-                return tuple(found[:count])
-        return tuple(found)
+                return tuple(entries[:count])
+        return tuple(entries)
 
     def append(self, entries: Sequence[Entry]) -> None:
         """Add entries right after the last one."""
@@ -89,8 +89,8 @@ class Log:
         """Find the highest index, at most `index`, whose term is at most `term`: logs cannot agree above it (§5.3)."""
         index = min(index, self.last_index)
         while index > self.offset:
-            found = self.term(index)
-            if found is not None and found <= term:
+            entry_term = self.term(index)
+            if entry_term is not None and entry_term <= term:
                 break
             index -= 1
         return index
@@ -119,7 +119,7 @@ class Log:
         return tuple(self._entries[self.stable - self.offset :])
 
     def stable_to(self, index: int, term: int) -> None:
-        """The disk holds entries up to (`index`, `term`), unless they were replaced here while they were written."""
+        """Mark entries up to (`index`, `term`) as durable, unless they were replaced during the write."""
         if self.term(index) == term and index > self.stable:
             self.stable = index
 
@@ -133,13 +133,13 @@ class Log:
         return entries
 
     def restore(self, snapshot: SnapshotMeta) -> None:
-        """Forget everything: a snapshot takes its place."""
+        """Replace the whole log with a snapshot."""
         self._entries.clear()
         self.offset, self.offset_term = snapshot.index, snapshot.term
         self.stable = self.commit = self.applied = snapshot.index
 
     def compact(self, index: int) -> None:
-        """Let go of entries up to `index`, all of them applied."""
+        """Discard the entries up to `index`, which must all be applied."""
         assert index <= self.applied
         term = self.term(index)
         if term is None or index == self.offset:
@@ -148,7 +148,7 @@ class Log:
         self.offset, self.offset_term = index, term
 
     def trailing(self, before: int, max_entries: int, max_bytes: int) -> int:
-        """Find how far the log may be compacted so that at most this much is kept up to `before`."""
+        """Return the compaction index that retains at most `max_entries` and `max_bytes` up to `before`."""
         index, total = before, 0
         while index > self.offset and before - index < max_entries:
             total += size(self._entries[index - self.offset - 1])

@@ -6,26 +6,24 @@ fdatasync. A frame is there whole or not at all. Layout, little-endian, frames p
     magic u32 | CRC-32 u32 (of all that follows) | length u32 | reserved u32 | number u64 | records...
 
 Frames are numbered without gaps. A segment `wal-NUMBER` begins with the frame of that number, which repeats the hard
-state, so that older segments can be removed when a snapshot stands for their entries. Segments are reserved in advance,
-and a frame goes only where its room is reserved: a disk that runs full shows when a segment is begun, before anything
-of the batch is written.
+state, so that older segments can be removed once a snapshot covers their entries. Segments are preallocated, and frames
+are written only to allocated space. A full disk is therefore detected at the start of a segment, before any part of the
+batch is written.
 
-Room for one more segment is kept in the file `reserve`. When the disk has no room for a segment that is begun, the
-reserve becomes it (by its new name: nobody else can take the room in between), and the log is `low`: it goes on for one
-segment, which the owner spends on what makes room (removals). The reserve is made again as soon as the disk allows
-(`replenish`).
+The file `reserve` holds space for one more segment. If the disk is full, that file is renamed to become the new
+segment, so no other process can take the space in between. The log is then `low`, and the caller uses this last segment
+for deletions, which free space. `replenish` recreates the reserve as soon as possible.
 
-What the reader makes of damage, frame `n` being the first that does not check out:
+If frame `n` is the first invalid frame, there are two cases:
 
-- Nothing after it has a number above `n`: the write of `n` was interrupted, so its fdatasync never returned and nothing
-  that depends on it was acknowledged. The tail is cut. (A flipped bit in the very last frame looks the same; no log
-  that is its own only witness can tell.)
-- A frame above `n` exists, in this segment or a later one: `n` was durable and promised. The member must not start, for
-  it would break its promises; the message says what to do.
+- No later frame exists. The write was interrupted, so its fdatasync never returned and nothing that depends on it was
+  acknowledged. The tail is discarded. A flipped bit in the last frame looks the same, and cannot be detected locally.
+- A later frame exists, in any segment. Frame `n` was durable and may have been acknowledged, so the member must not
+  start. The error message says how to recover.
 
-A write or sync that failed leaves the file in a state nobody knows (the kernel may drop the dirty pages and report
-success next time). So the log refuses everything after a failure until `recover` has cut the file back to the last
-byte known to be durable; the owner then reads it all again, as after a crash.
+After a failed write or sync, the state of the file is unknown: the kernel may drop the dirty pages and report success
+next time. The log rejects all writes until `recover` has erased everything after the last byte known to be durable. The
+caller then reopens the log, as after a crash.
 """
 
 from __future__ import annotations
@@ -87,9 +85,9 @@ class _Replay:
         return self.base + len(self.entries)
 
     def add(self, entry: Entry) -> bool:
-        """Put an entry at its index, cutting what was there; return False when it leaves a gap."""
+        """Store an entry, truncating the log at its index. Return False if that would leave a gap."""
         if self.base_term is None and (not self.entries or entry.index <= self.base):
-            # The first entry to be read; or one that replaces it and what came before it in segments that are gone.
+            # This is the first entry read, or it overwrites entries from segments that were removed.
             self.base, self.entries = entry.index - 1, []
         if not self.base < entry.index <= self.last_index + 1:
             return False
@@ -99,13 +97,11 @@ class _Replay:
 
 
 class Wal:
-    """The log on disk. Not for two threads at a time; `save` blocks until the disk has answered.
+    """The log on disk. It is not thread-safe, and `save` blocks until the data is synced.
 
     Attributes:
-        low: the reserve is spent, or could not be made: only the rest of the present segment is certain. Any thread may
-            look.
-        tight: the disk has no room for a longer log and a later snapshot of it: one had better be written while it
-            fits.
+        low: there is no reserve, so only the rest of the current segment is guaranteed. Any thread may read this.
+        tight: the disk has no space for a longer log and its snapshot. Write a snapshot now, while it still fits.
     """
 
     def __init__(self, files: Files, segment_bytes: int = 16 << 20) -> None:
@@ -118,7 +114,7 @@ class Wal:
         self._number = 1  # of the next frame
         self._hard_state = HardState()
         self._failed = False
-        self._spent = False  # the last save found no room, not even in reserve
+        self._out_of_space = False  # the last save found no disk space, not even in the reserve
         self.low = False
         self.tight = False
 
@@ -132,14 +128,14 @@ class Wal:
             LogDamagedError: something durable is missing or damaged.
             OSError: the disk refuses.
         """
-        held = check_format(self._files)
+        stored_format = check_format(self._files)
         self.snapshots.clean()
         self._files.sync_folder()  # a name whose sync failed may be seen here and yet be lost in a crash
         snapshot = self.snapshots.newest()
         names = [name for name in self._files.names() if name.startswith("wal-")]
         if snapshot is None and names:
             raise LogDamagedError(f"{self._files.describe(names[0])} exists, but its snapshot is missing. {REMEDY}")
-        if snapshot is None or held < FORMAT:
+        if snapshot is None or stored_format < FORMAT:
             mark_format(self._files)
         if snapshot is None:
             snapshot = SnapshotMeta(0, 0, bootstrap)
@@ -193,14 +189,14 @@ class Wal:
     def _check_damage(self, segment: _Segment, data: bytes, offset: int, *, last: bool) -> None:
         """Raise unless the bytes at `offset` are an interrupted write; see the module's docstring."""
         view = memoryview(data)
-        later = not last
-        found = data.find(MAGIC.to_bytes(4, "little"), offset + 1)
-        while found >= 0 and not later:
-            if len(data) - found >= HEADER.size:
-                number = HEADER.unpack_from(data, found)[4]
-                later = number > self._number and _frame_end(view, found, number) is not None
-            found = data.find(MAGIC.to_bytes(4, "little"), found + 1)
-        if later:
+        has_later_frame = not last
+        position = data.find(MAGIC.to_bytes(4, "little"), offset + 1)
+        while position >= 0 and not has_later_frame:
+            if len(data) - position >= HEADER.size:
+                number = HEADER.unpack_from(data, position)[4]
+                has_later_frame = number > self._number and _frame_end(view, position, number) is not None
+            position = data.find(MAGIC.to_bytes(4, "little"), position + 1)
+        if has_later_frame:
             raise LogDamagedError(
                 f"{self._files.describe(segment.name)} is damaged at byte {offset}: frame {self._number} does not "
                 f"match its checksum, but later frames exist. {REMEDY}"
@@ -213,7 +209,7 @@ class Wal:
             self._files.remove(segment.name)
             self._segments.pop()
             return
-        _blank(file, offset)
+        _zero_from(file, offset)
         file.reserve(max(self._segment_bytes, offset))
         file.sync()
         self._file, self._offset = file, offset
@@ -248,8 +244,8 @@ class Wal:
     def _reconcile(self, snapshot: SnapshotMeta, replay: _Replay) -> tuple[StoredState, bool]:
         """Join the newest snapshot and the entries; return also whether the log must restart after the snapshot.
 
-        A snapshot becomes durable before the log knows of it. When the two do not meet at the snapshot's index, a crash
-        came in between: the snapshot is committed state, so what does not agree with it goes (paper, figure 13).
+        A snapshot becomes durable before the log records it. If they disagree at the snapshot's index, the member
+        crashed in between. The snapshot is committed state, so the entries are discarded (Raft paper, figure 13).
         """
         hard_state = replay.hard_state
         if hard_state.term < snapshot.term:
@@ -276,7 +272,7 @@ class Wal:
         Raises:
             OSError: it is not durable, and nothing more will be until `recover`.
         """
-        self._require_sound()
+        self._require_writable()
         try:
             parts = [_encode_hard_state(batch.hard_state)]
             if batch.snapshot is not None:
@@ -293,21 +289,21 @@ class Wal:
             self._hard_state = batch.hard_state
         except OSError as error:
             self._failed = True
-            self._spent = error.errno in NO_ROOM
+            self._out_of_space = error.errno in NO_ROOM
             raise
 
     def recover(self) -> None:
-        """Cut the log back to what is known to be durable, and make sure that there is room to go on.
+        """Erase everything that is not known to be durable, and check that there is disk space to continue.
 
-        A log that had spent its reserve wants room for a segment and for the reserve: coming back to fail at the next
-        write helps nobody. The log must be reopened afterwards. Raises OSError while the disk still refuses.
+        A log that ran out of space needs both a segment and the reserve, so that it does not fail again at the next
+        write. Reopen the log afterwards. Raises OSError if the disk still fails.
         """
         self._failed = True
         if self._file is not None:
-            _blank(self._file, self._offset)
+            _zero_from(self._file, self._offset)
             self._file.reserve(max(self._segment_bytes, self._offset))
             self._file.sync()
-        if self._spent:
+        if self._out_of_space:
             if self._file is not None and self._offset * 2 > self._segment_bytes:
                 self._make_segment(self._segment_bytes)
             self.replenish()
@@ -316,14 +312,12 @@ class Wal:
         self.close()
 
     def roll(self) -> None:
-        """Go on in a new segment, so that `compact` can remove what was written so far. Raises OSError, and nothing
-        changed.
-        """
-        self._require_sound()
+        """Start a new segment, so that `compact` can remove the earlier ones. On OSError, nothing has changed."""
+        self._require_writable()
         self._begin_segment()
 
     def compact(self, upto: int) -> None:
-        """Remove segments whose entries all have an index up to `upto`; the newest snapshot must stand for them."""
+        """Remove the segments that have no entry after `upto`. The newest snapshot must cover them."""
         removed = 0
         for segment in self._segments[:-1]:
             if segment.last_index > upto:
@@ -342,9 +336,9 @@ class Wal:
         self._failed = True
 
     def replenish(self) -> None:
-        """Keep a segment's room in reserve, if the disk has it; before it, room for a snapshot that has hardly grown.
+        """Try to reserve disk space for a slightly larger snapshot, and then for one segment.
 
-        The snapshot comes first because it makes room: a reserve is spent once.
+        The snapshot has priority because it frees space, whereas the reserve can be used only once.
         """
         with suppress(OSError):
             self.snapshots.reserve_space(self._segment_bytes // 16)
@@ -354,26 +348,26 @@ class Wal:
                     file.truncate(0)
                 file.reserve(self._segment_bytes)
         except OSError:
-            self._files.remove(RESERVE)  # what there was of it serves better as free room
+            self._files.remove(RESERVE)  # a partial reserve is more useful as free space
             self.low = True
         else:
             self.low = False
 
     @property
     def long(self) -> bool:
-        """Whether there are segments that a snapshot could stand for."""
+        """Whether there are segments that a snapshot could replace."""
         return len(self._segments) > 1
 
     def reserve_space(self) -> None:
-        """Keep room for the next snapshot too, while the disk has it; else the log is `tight`."""
+        """Reserve disk space for the next snapshot, and set `tight` if space is short."""
         try:
-            kept = self.snapshots.reserve_space(len(self._segments) * self._segment_bytes)
-            self.tight = not kept or self._files.free() < 2 * self._segment_bytes
+            reserved = self.snapshots.reserve_space(len(self._segments) * self._segment_bytes)
+            self.tight = not reserved or self._files.free() < 2 * self._segment_bytes
         except OSError:
             self.tight = True
 
     def _begin_segment(self, need: int = 0) -> None:
-        """Begin a segment in which `need` bytes fit, in the reserve if there is no other room."""
+        """Start a segment with space for `need` bytes, using the reserve if the disk is full."""
         size = max(self._segment_bytes, need + len(_encode_frame(self._number, _encode_hard_state(self._hard_state))))
         try:
             self._make_segment(size)
@@ -386,9 +380,7 @@ class Wal:
             self.reserve_space()
 
     def _make_segment(self, size: int, source: str = "") -> None:
-        """Reserve a new segment, or take the room of the file `source`, and make its first frame durable; only then
-        leave the old one.
-        """
+        """Allocate a segment, or reuse the file `source`. Switch to it only after its first frame is durable."""
         name = f"wal-{self._number:020d}"
         if source:
             self._files.rename(source, name)
@@ -421,15 +413,13 @@ class Wal:
         segment = self._segments[-1]
         segment.last_index = max(segment.last_index, last_index)
 
-    def _require_sound(self) -> None:
+    def _require_writable(self) -> None:
         if self._failed:
             raise OSError("the log is closed after a failed write")
 
 
-def _blank(file: File, offset: int) -> None:
-    """Overwrite with zeros what follows `offset`, keeping the room: on a full disk, room that is given back may be
-    gone.
-    """
+def _zero_from(file: File, offset: int) -> None:
+    """Overwrite everything after `offset` with zeros. Truncating could lose the space for good on a full disk."""
     while (length := min(file.size() - offset, BLANK_BYTES)) > 0:
         if file.read(offset, length).strip(b"\0"):
             file.write(offset, bytes(length))
@@ -452,9 +442,9 @@ def _frame_end(data: memoryview, offset: int, number: int) -> int | None:
     if len(data) - offset < HEADER.size:
         return None
     header: tuple[int, int, int, int, int] = HEADER.unpack_from(data, offset)
-    magic, checksum, length, _, found = header
+    magic, checksum, length, _, frame_number = header
     end = offset + HEADER.size + length
-    if magic != MAGIC or found != number or end > len(data):
+    if magic != MAGIC or frame_number != number or end > len(data):
         return None
     if zlib.crc32(data[offset + CHECKED_FROM : end]) != checksum:
         return None

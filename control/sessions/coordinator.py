@@ -65,10 +65,10 @@ class Endpoint(Protocol):
 
 @dataclass(slots=True)
 class _Presence:
-    """What the leader knows of a session.
+    """The leader's state for one session.
 
     Attributes:
-        since: the revision at which the Node object said what the agent's Hello says.
+        since: the revision at which the Node object matched the agent's Hello.
         lease_s: the longest lease that this session has granted.
         confirmed: whether a heartbeat has shown that the agent received the Welcome.
         known_members: the members' addresses that the agent knows.
@@ -119,7 +119,7 @@ class Coordinator:
         self._address_of = address_of
         self._take_samples = take_samples
         self._take_certificate = take_certificate
-        self._members = members  # addresses of those there are now
+        self._members = members  # returns the addresses of the current members
         self._client = client
         self._feeds = feeds
         self._writer = writer
@@ -151,7 +151,9 @@ class Coordinator:
     def _longest_lease(self) -> float:
         """The longest lease that an agent holds. A node without a confirmed session may hold any lease."""
         presences = [self._presences.get(node.name) for node in self._feeds.nodes.list()]
-        return max((held.lease_s if held and held.confirmed else math.inf for held in presences), default=0)
+        return max(
+            (presence.lease_s if presence and presence.confirmed else math.inf for presence in presences), default=0
+        )
 
     def announce_pod_ranges(self, added: Iterable[IPv4Network]) -> None:
         """Set the pod ranges besides the first. After a change, agents reconnect to get them with a new Welcome."""
@@ -162,7 +164,9 @@ class Coordinator:
 
     def nodes_with_one_pod_range(self) -> list[str]:
         """The connected nodes whose agents are too old for added pod ranges."""
-        return sorted(node for node, held in self._presences.items() if not held.endpoint.hello.takes_cluster_cidrs)
+        return sorted(
+            node for node, presence in self._presences.items() if not presence.endpoint.hello.takes_cluster_cidrs
+        )
 
     # --- the life of a session ---
 
@@ -246,7 +250,10 @@ class Coordinator:
         return is_complete and has_room and self._follower_for(node) is not None
 
     def _follower_for(self, node: str) -> str | None:
-        """Never the member on the node's own host, because the leader could not tell that they failed together."""
+        """Choose the follower that serves a node.
+
+        The member on the node's own host is excluded, because the leader could not tell that they failed together.
+        """
         names = sorted(name for name in self.followers if name != node and self._heartbeats.is_relaying(name))
         return names[zlib.crc32(node.encode()) % len(names)] if names else None
 
@@ -261,11 +268,10 @@ class Coordinator:
             raise ReferralError(self._address_of(chosen))
 
     async def _admit(self, node: str, node_json: bytes) -> tuple[str, int]:
-        """Let an agent in when there is time for it: after an outage all come at once. Returns what `ensure_node`
-        returns.
+        """Call `ensure_node` with limited concurrency, because all agents reconnect at once after an outage.
 
         Raises:
-            ApiError: too many wait already; it says when to ask again.
+            ApiError: too many agents are waiting. The error says when to retry.
         """
         if self._queue >= MAX_WAITING_SESSIONS:
             now = asyncio.get_running_loop().time()
@@ -317,9 +323,9 @@ class Coordinator:
         )
 
     def _answer_heartbeat(self, node: str, presence: _Presence, sequence: int) -> None:
-        if why := self._take_heartbeat(node, presence):
-            # A new Hello says what the node is, its Ready condition too.
-            self._end(node, ApiError("ServiceUnavailable", why, retry_after=1))
+        if reason := self._take_heartbeat(node, presence):
+            # The agent's next Hello restores the Node's status, including its Ready condition.
+            self._end(node, ApiError("ServiceUnavailable", reason, retry_after=1))
             return
         presence.confirmed = True
         if presence.endpoint.hello.takes_longer_lease:  # agents of version 0.2.0 do not
@@ -334,16 +340,16 @@ class Coordinator:
             self._leaving[node] = presence
             ack.reconnect_seconds = AT_ONCE_S
         members = tuple(self._members())
-        if members != presence.known_members:  # or the agent would look for the control plane where it was
+        if members != presence.known_members:  # otherwise the agent would reconnect to outdated addresses
             presence.known_members = members
             ack.members.extend(members)
         presence.endpoint.send(node_pb2.GatewayMessage(heartbeat_ack=ack))
 
     def _take_heartbeat(self, name: str, presence: _Presence) -> str:
-        """Note a heartbeat; returns why the node may count as lost all the same, empty: it does not.
+        """Record a heartbeat. Return the reason why the node may still count as lost, or "".
 
-        A node that comes back just when its lease ends may be called lost by a decision that was taken a moment before
-        its Hello. Its agent then has nothing new to report, and would never correct that.
+        A node that returns just as its lease expires can be marked lost by a decision made just before its Hello. Its
+        agent has nothing new to report, so it would never correct that status.
         """
         silence = self._heartbeats.beat(name, presence.endpoint.follower)
         if silence > presence.lease_s:

@@ -1,8 +1,8 @@
 """The cached form of each object that is sent to nodes: its JSON, and the fields that decide which nodes need it.
 
-These are views for `steersman.cache.Cache`. Decoding one keeps the document's bytes, so that sending it to a node is a
-copy; the facts are taken once, when the object changes. `essence` stands for what an agent acts on: a change that
-leaves it alone (a status that the agent itself reported, an image list of another node) is not sent.
+These are views for `steersman.cache.Cache`. Each keeps the document's bytes, so sending it needs no encoding, and
+extracts its fields once per change. `essence` is a hash of the fields that agents act on. A change that does not affect
+the hash is not sent, such as a status that the agent itself reported, or another node's image list.
 """
 
 from __future__ import annotations
@@ -41,14 +41,14 @@ AGENT_CONDITIONS = frozenset(
 
 
 class Document(KubeObject, frozen=True):
-    """Any kind: metadata and the bytes."""
+    """The metadata and the raw JSON of an object of any kind."""
 
     raw: bytes = b""
     essence: int = 0
 
     @property
     def for_nodes(self) -> bytes:
-        """The document as nodes are sent it."""
+        """The JSON that is sent to nodes."""
         return self.raw
 
     @classmethod
@@ -146,8 +146,8 @@ class VolumeAttachmentDocument(Document, frozen=True):
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
-        found = _attachment.decode(raw)
-        return cls(metadata=found.metadata, raw=raw, essence=hash(raw), node_name=found.spec.node_name)
+        attachment = _attachment.decode(raw)
+        return cls(metadata=attachment.metadata, raw=raw, essence=hash(raw), node_name=attachment.spec.node_name)
 
 
 class TrashedVolumeDocument(Document, frozen=True):
@@ -184,8 +184,12 @@ class ClaimDocument(Document, frozen=True):
 
 
 class VolumeDocument(Document, frozen=True):
-    """A PersistentVolume, the claim that has it ("namespace/name"), the Secrets that its driver needs on a node and, if
-    it is a directory that was made there, its node.
+    """A PersistentVolume.
+
+    Attributes:
+        claim: the bound claim, as "namespace/name".
+        node_name: the node, if the volume was provisioned as a local directory.
+        secrets: the Secrets that the CSI driver needs on a node.
     """
 
     API_VERSION: ClassVar[str] = "v1"
@@ -201,12 +205,12 @@ class VolumeDocument(Document, frozen=True):
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
         volume = _volume.decode(raw)
-        held = volume.spec.claim_ref
+        claim_ref = volume.spec.claim_ref
         return cls(
             metadata=volume.metadata,
             raw=raw,
             essence=hash(raw),
-            claim=f"{held.namespace}/{held.name}" if held is not None else "",
+            claim=f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else "",
             node_name=node_of(volume),
             secrets=_secrets(volume),
         )
@@ -216,12 +220,12 @@ def _secrets(volume: PersistentVolume) -> tuple[str, ...]:
     source = volume.spec.csi
     if source is None:
         return ()
-    named = (source.node_stage_secret_ref, source.node_publish_secret_ref, source.node_expand_secret_ref)
-    return tuple(dict.fromkeys(f"{one.namespace}/{one.name}" for one in named if one is not None))
+    refs = (source.node_stage_secret_ref, source.node_publish_secret_ref, source.node_expand_secret_ref)
+    return tuple(dict.fromkeys(f"{ref.namespace}/{ref.name}" for ref in refs if ref is not None))
 
 
 class NodeDocument(Document, frozen=True):
-    """Other nodes need its addresses and its range only; `lost` says that it counts as not heard from."""
+    """A Node. `short` is the reduced form for other nodes, and `lost` means that its Ready condition is Unknown."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Node"
@@ -236,8 +240,9 @@ class NodeDocument(Document, frozen=True):
 
     @property
     def for_nodes(self) -> bytes:
-        """Only its names, zone, range, addresses, readiness, WireGuard keys and part in the mesh: every node is sent
-        every other, and the image list is most of a Node.
+        """Only the name, zone, pod range, addresses, readiness, WireGuard keys and mesh status.
+
+        Every node receives every other Node, and most of a full Node is its image list.
         """
         return self.short
 
@@ -247,7 +252,11 @@ class NodeDocument(Document, frozen=True):
         node = _node.decode(raw)
         zone = {key: value for key, value in node.metadata.labels.items() if key == ZONE_LABEL}
         metadata = {"name": node.name, "uid": node.uid, "resourceVersion": node.metadata.resource_version}
-        meshed = [{"type": "MeshReady", "status": "True"} for one in node.status.conditions if one.type == "MeshReady"]
+        meshed = [
+            {"type": "MeshReady", "status": "True"}
+            for condition in node.status.conditions
+            if condition.type == "MeshReady"
+        ]
         ready = [{"type": "Ready", "status": "True"}] if node.ready else []  # self-tests leave out the other nodes
         keys = podencryption.published_keys(node)
         encrypting = [{"type": podencryption.CONDITION, "status": "True", "message": str(keys)}] if keys else []
@@ -284,7 +293,7 @@ class NodeDocument(Document, frozen=True):
 
 
 class PodDocument(Document, frozen=True):
-    """The node that it is bound to, and the ConfigMaps, Secrets and claims ("namespace/name") that it names."""
+    """A Pod, with its node and the ConfigMaps, Secrets and claims ("namespace/name") that it references."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Pod"
@@ -296,7 +305,7 @@ class PodDocument(Document, frozen=True):
     claims: tuple[str, ...] = ()
     finished: bool = False
     account: str = "default"  # the service account that it runs as
-    peer: PodPeer | None = None  # how NetworkPolicies see it; they do not if it is in its host's network, or finished
+    peer: PodPeer | None = None  # the view for NetworkPolicies; None for host-network and finished pods
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:

@@ -1,8 +1,8 @@
 """Decides which NetworkPolicies, and which pod addresses, each node needs.
 
-A node needs the policies that select its own pods, and the pods that those policies name. Both are counted here, so
-that a pod that comes or goes is looked at once, by the policies of its namespace and the groups that it could be in,
-and only the nodes that it matters to are notified.
+A node needs the policies that select its own pods, and the peer pods of those policies. Both are reference-counted. A
+changed pod is matched once against its namespace's policies and its candidate groups, and only the affected nodes are
+notified.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Notify = Callable[[Iterable[str], list[Mark]], None]  # nodes, and what may have
 
 
 class PolicyScope:
-    """Kept current by the caches' changes, in whatever order they come."""
+    """Tracks the policies and peers that each node needs. Cache events may arrive in any order."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class PolicyScope:
     # --- for feeds ---
 
     def marks(self, node: str) -> Iterator[Mark]:
-        """Everything that a node must know."""
+        """Yield the kind and key of every policy and peer that a node needs."""
         for key, nodes in self._nodes.items():
             if nodes[node]:
                 yield NetworkPolicyDocument.KIND, key
@@ -70,9 +70,9 @@ class PolicyScope:
             pod = self._pods.get(*key.split("/", 1))
             if pod is None or pod.peer is None:
                 return None
-            found = document(pod.peer)
-            assert isinstance(found, PodPeerDocument)
-            self._documents[key] = found
+            peer = document(pod.peer)
+            assert isinstance(peer, PodPeerDocument)
+            self._documents[key] = peer
         return self._documents[key]
 
     # --- changes ---
@@ -82,28 +82,28 @@ class PolicyScope:
             return
         if not self._policies and not self._documents:  # most clusters never had a policy
             return
-        self._place((new or old).key, new)  # type: ignore[union-attr]
+        self._index_pod((new or old).key, new)  # type: ignore[union-attr]
 
-    def _place(self, key: str, pod: PodDocument | None) -> None:
+    def _index_pod(self, key: str, pod: PodDocument | None) -> None:
         """Note which policies select a pod, and in which groups it is."""
         self._documents.pop(key, None)
         node, before = self._selecting.pop(key, ("", frozenset()))
         if pod is not None and pod.peer is not None:
             policies = self._policies.get(pod.namespace, {}).items()
-            selecting = frozenset(name for name, policy in policies if self._holds(policy.subjects, pod))
+            selecting = frozenset(name for name, policy in policies if self._matches(policy.subjects, pod))
             if selecting:
                 self._selecting[key] = pod.node_name, selecting
                 for policy in selecting:
                     self._count(policy, pod.node_name, 1)
         for policy in before:
             self._count(policy, node, -1)
-        self._join(key, pod)
+        self._update_groups(key, pod)
 
-    def _join(self, key: str, pod: PodDocument | None) -> None:
+    def _update_groups(self, key: str, pod: PodDocument | None) -> None:
         former, groups = self._memberships.pop(key, frozenset()), frozenset[Group]()
         if pod is not None and pod.peer is not None and pod.peer.address:
-            could = self._groups.get(pod.namespace, set()) | self._groups.get("", set())
-            groups = frozenset(group for group in could if self._holds(group, pod))
+            candidates = self._groups.get(pod.namespace, set()) | self._groups.get("", set())
+            groups = frozenset(group for group in candidates if self._matches(group, pod))
         for group in former - groups:
             self._members[group].discard(key)
         for group in groups - former:
@@ -124,33 +124,33 @@ class PolicyScope:
             for pod, (node, policies) in [*self._selecting.items()]:
                 if key in policies:
                     self._selecting[pod] = node, policies - {key}
-            self._name(old.policy, -1)
+            self._count_groups(old.policy, -1)
             del self._policies[namespace][key]
         if new is not None:
-            self._name(new.policy, 1)
+            self._count_groups(new.policy, 1)
             self._policies.setdefault(namespace, {})[key] = new.policy
             for pod_document in self._pods.list(namespace):
-                if pod_document.peer is not None and self._holds(new.policy.subjects, pod_document):
+                if pod_document.peer is not None and self._matches(new.policy.subjects, pod_document):
                     _, policies = self._selecting.get(pod_document.key, ("", frozenset()))
                     self._selecting[pod_document.key] = pod_document.node_name, policies | {key}
                     self._count(key, pod_document.node_name, 1)
 
     def _namespace_changed(self, old: NamespaceDocument | None, new: NamespaceDocument | None) -> None:
-        labels = [one.metadata.labels if one is not None else {} for one in (old, new)]
+        labels = [namespace.metadata.labels if namespace is not None else {} for namespace in (old, new)]
         if labels[0] != labels[1]:
             for pod in self._pods.list((new or old).name):  # type: ignore[union-attr]
-                self._join(pod.key, pod)
+                self._update_groups(pod.key, pod)
 
     # --- counting ---
 
-    def _name(self, policy: ParsedNetworkPolicy, step: int) -> None:
-        """A policy that names groups was added or removed."""
+    def _count_groups(self, policy: ParsedNetworkPolicy, step: int) -> None:
+        """Update the reference counts of a policy's groups. `step` is 1 for an added policy and -1 for a removed one."""
         for group in policy.groups:
             self._users[group] += step
             if step > 0 and self._users[group] == step:
                 self._groups.setdefault(group.namespace, set()).add(group)
-                found = (pod for pod in self._pods.list(group.namespace) if pod.peer is not None and pod.peer.address)
-                self._members[group] = {pod.key for pod in found if self._holds(group, pod)}
+                pods = (pod for pod in self._pods.list(group.namespace) if pod.peer is not None and pod.peer.address)
+                self._members[group] = {pod.key for pod in pods if self._matches(group, pod)}
                 for key in self._members[group]:
                     self._memberships[key] = self._memberships.get(key, frozenset()) | {group}
             elif not self._users[group]:
@@ -180,9 +180,9 @@ class PolicyScope:
     def _peers(self, group: Group) -> list[Mark]:
         return [(PodPeerDocument.KIND, key) for key in self._members[group]]
 
-    def _holds(self, group: Group, pod: PodDocument) -> bool:
+    def _matches(self, group: Group, pod: PodDocument) -> bool:
         return group.holds(pod.namespace, pod.metadata.labels, self._labels_of)
 
     def _labels_of(self, namespace: str) -> Mapping[str, str]:
-        found = self._namespaces.get("", namespace)
-        return found.metadata.labels if found is not None else {}
+        cached = self._namespaces.get("", namespace)
+        return cached.metadata.labels if cached is not None else {}

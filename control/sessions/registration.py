@@ -18,7 +18,7 @@ from steersman_common.nodelabels import may_label
 
 log = logging.getLogger(__name__)
 
-ENSURE_ATTEMPTS = 5  # attempts at bringing the Node object in line while others change it
+ENSURE_ATTEMPTS = 5  # attempts to update a Node that is being modified concurrently
 
 
 class _HelloMetadata(msgspec.Struct):
@@ -42,8 +42,7 @@ _hello = msgspec.json.Decoder(_HelloNode)
 
 
 async def ensure_node(client: AsyncClient, nodes: Cache[NodeDocument], name: str, node_json: bytes) -> tuple[str, int]:
-    """Make the Node object match what the agent reports; returns the node's pod range, and the revision that says
-    so.
+    """Update the Node to match the agent's report. Return its pod range, and the revision at which it matches.
 
     The agent's labels are added to what is there; labels and taints of others stay. Labels that REST would refuse
     are ignored rather than refused, so that a node that already has one can still connect. As with the kubelet, the
@@ -57,11 +56,11 @@ async def ensure_node(client: AsyncClient, nodes: Cache[NodeDocument], name: str
     provider_id = hello.spec.provider_id
     restricted = sorted(key for key in labels if key.startswith(NODE_RESTRICTION))
     if restricted:
-        why = (
+        message = (
             f"an agent may not set the label {restricted[0]}: only administrators may set labels that begin with "
             f"{NODE_RESTRICTION}"
         )
-        raise forbidden("nodes", name, why)
+        raise forbidden("nodes", name, message)
     if ignored := sorted(key for key in labels if not may_label(key)):
         log.warning(
             "ignoring labels that node %s may not set on itself: %s. Set them with `steer label node`",
@@ -69,13 +68,13 @@ async def ensure_node(client: AsyncClient, nodes: Cache[NodeDocument], name: str
             ", ".join(ignored),
         )
         labels = {key: value for key, value in labels.items() if key not in ignored}
-    # The cache is good enough to see that there is nothing to write, as for most nodes that come back. What it does
-    # not show yet makes a write fail, or the first heartbeat ask for another Hello.
-    held = nodes.get("", name)
+    # The cache is enough to see that nothing has changed, which is true for most reconnecting nodes. If the cache is
+    # stale, a write fails or the first heartbeat triggers another Hello.
+    current = nodes.get("", name)
     for _ in range(ENSURE_ATTEMPTS):
-        held = held or await _node(client, name)
+        current = current or await _node(client, name)
         try:
-            if held is None:
+            if current is None:
                 metadata = {"name": name, "labels": labels}
                 spec = msgspec.to_builtins(hello.spec)
                 body = {
@@ -88,33 +87,33 @@ async def ensure_node(client: AsyncClient, nodes: Cache[NodeDocument], name: str
                 node = Node.from_dict(await client.create(body))
                 log.info("registered node %s", name)
                 return node.spec.pod_cidr, node.metadata.revision
-            if any(held.metadata.labels.get(key) != value for key, value in labels.items()):
-                await client.patch(Node, name, {"metadata": {"uid": held.uid, "labels": labels}})
-                held = None
+            if any(current.metadata.labels.get(key) != value for key, value in labels.items()):
+                await client.patch(Node, name, {"metadata": {"uid": current.uid, "labels": labels}})
+                current = None
                 continue
-            if provider_id and not held.provider_id:
-                await client.patch(Node, name, {"metadata": {"uid": held.uid}, "spec": {"providerID": provider_id}})
-                held = None
+            if provider_id and not current.provider_id:
+                await client.patch(Node, name, {"metadata": {"uid": current.uid}, "spec": {"providerID": provider_id}})
+                current = None
                 continue
-            if provider_id not in ("", held.provider_id):
+            if provider_id not in ("", current.provider_id):
                 log.warning(
                     "ignoring --provider-id %r of node %s: its provider ID is %r and cannot change. "
                     "Delete the Node and join it again",
                     provider_id,
                     name,
-                    held.provider_id,
+                    current.provider_id,
                 )
-            revision = held.metadata.revision
-            request = node_status_request(name, held, status_json)
+            revision = current.metadata.revision
+            request = node_status_request(name, current, status_json)
             if request is not None:
                 (result,) = await client.batch([request])
                 revision = Node.from_dict(result.document).metadata.revision
         except ApiError as error:
             if error.reason not in ("AlreadyExists", "Conflict", "NotFound"):
                 raise
-            held = None
+            current = None
         else:
-            return held.pod_cidr, revision
+            return current.pod_cidr, revision
     raise ApiError("ServiceUnavailable", f'node "{name}" is being modified concurrently: try again', retry_after=1)
 
 

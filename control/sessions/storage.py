@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 RETRY_S: Final = 1.0  # before a failed write is tried again, as after a conflict or with a busy log
 CSI_NODE: Final = "storage.k8s.io/v1/CSINode"
-NODE_IDS: Final = "csi.volume.kubernetes.io/nodeid"  # annotation of a Node: what each driver calls it
+NODE_IDS: Final = "csi.volume.kubernetes.io/nodeid"  # Node annotation with each driver's ID for the node
 PENDING: Final = ("FileSystemResizePending", "Resizing", "NodeResizeError")  # conditions of a claim that grows
 MAX_VOLUMES: Final = (1 << 31) - 1  # that a CSINode can hold
 
@@ -37,34 +37,33 @@ def csi_node(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> Docum
             "name": node.name,
             "ownerReferences": [{"apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid}],
         },
-        "spec": {"drivers": [_driver(one) for one in drivers]},
+        "spec": {"drivers": [_driver(driver) for driver in drivers]},
     }
 
 
 def _driver(driver: node_pb2.CSIDriver) -> Document:
-    found: Document = {
+    entry: Document = {
         "name": driver.name,
         "nodeID": driver.node_id,
         "topologyKeys": sorted(driver.topology) or None,
     }
     if driver.max_volumes > 0:
-        found["allocatable"] = {"count": min(driver.max_volumes, MAX_VOLUMES)}
-    return found
+        entry["allocatable"] = {"count": min(driver.max_volumes, MAX_VOLUMES)}
+    return entry
 
 
-def without_changed(held: Document, wanted: Document) -> Document | None:
-    """The intermediate CSINode when a driver reports different details of the node: it omits the driver, because an
-    entry can't change.
+def without_changed(current: Document, desired: Document) -> Document | None:
+    """Return an intermediate CSINode without the drivers whose immutable fields changed, or None if none did.
 
-    None: no entry changes but in how many volumes there is room for.
+    Such an entry must be removed and added again. Only its volume limit can change in place.
     """
-    before = {driver["name"]: _immutable_fields(driver) for driver in held["spec"].get("drivers") or ()}
-    kept = [
-        one
-        for one in wanted["spec"]["drivers"]
-        if before.get(one["name"], _immutable_fields(one)) == _immutable_fields(one)
+    before = {driver["name"]: _immutable_fields(driver) for driver in current["spec"].get("drivers") or ()}
+    unchanged = [
+        driver
+        for driver in desired["spec"]["drivers"]
+        if before.get(driver["name"], _immutable_fields(driver)) == _immutable_fields(driver)
     ]
-    return None if len(kept) == len(wanted["spec"]["drivers"]) else {**wanted, "spec": {"drivers": kept}}
+    return None if len(unchanged) == len(desired["spec"]["drivers"]) else {**desired, "spec": {"drivers": unchanged}}
 
 
 def _immutable_fields(driver: Mapping[str, Any]) -> tuple[Any, ...]:
@@ -72,7 +71,7 @@ def _immutable_fields(driver: Mapping[str, Any]) -> tuple[Any, ...]:
 
 
 def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> Document | None:
-    """The patch that gives a Node the labels of its drivers' topology, and their names for it; None: it has them.
+    """Return a patch with the drivers' topology labels and node IDs, or None if the Node is up to date.
 
     Raises ApiError: a driver asks for a new label that only administrators set, or that already has another value.
     """
@@ -80,14 +79,12 @@ def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> 
     labels: dict[str, str] = {}
     for driver in drivers:
         for key, value in driver.topology.items():
-            there = node.metadata.labels.get(key, value)
+            current = node.metadata.labels.get(key, value)
             if not may_label(key) and key not in node.metadata.labels:
                 raise forbidden("nodes", node.name, f"driver {driver.name} may not set the label {key}")
-            if there != value:
-                why = (
-                    f'driver {driver.name} reports the label "{key}={value}", but the node is labelled "{key}={there}"'
-                )
-                raise forbidden("nodes", node.name, why)
+            if current != value:
+                message = f'driver {driver.name} reports the label "{key}={value}", but the node is labelled "{key}={current}"'
+                raise forbidden("nodes", node.name, message)
             labels[key] = value
     text = msgspec.json.encode(ids, order="sorted").decode() if ids else None
     if node.metadata.annotations.get(NODE_IDS) == text and labels.items() <= node.metadata.labels.items():
@@ -100,7 +97,9 @@ def expanded_claim(claim: ClaimDocument, capacity: str) -> Document:
     body: Document = msgspec.json.decode(claim.raw)
     status: Document = body.setdefault("status", {})
     status["capacity"] = {**(status.get("capacity") or {}), "storage": capacity}
-    status["conditions"] = [one for one in status.get("conditions") or () if one.get("type") not in PENDING]
+    status["conditions"] = [
+        condition for condition in status.get("conditions") or () if condition.get("type") not in PENDING
+    ]
     for name in ("allocatedResourceStatuses", "conditions"):
         if name == "allocatedResourceStatuses" or not status[name]:
             status.pop(name, None)
@@ -108,20 +107,18 @@ def expanded_claim(claim: ClaimDocument, capacity: str) -> Document:
 
 
 class NodeDrivers:
-    """Writes each agent's newest report about its drivers. Drivers come and go seldom, so one after the
-    other will do.
-    """
+    """Writes each agent's latest report about its CSI drivers. Drivers rarely change, so writes are sequential."""
 
     def __init__(self, client: AsyncClient, feeds: Feeds, sleep: Callable[[float], Awaitable[None]]) -> None:
         self._client = client
         self._feeds = feeds
         self._sleep = sleep
-        self._wanted: dict[str, tuple[node_pb2.CSIDriver, ...]] = {}
+        self._pending: dict[str, tuple[node_pb2.CSIDriver, ...]] = {}
         self._ready = asyncio.Event()
 
     def submit(self, node: str, drivers: Iterable[node_pb2.CSIDriver]) -> None:
-        """All drivers that are registered on a node."""
-        self._wanted[node] = tuple(drivers)
+        """Queue the full list of drivers that are registered on a node."""
+        self._pending[node] = tuple(drivers)
         self._ready.set()
 
     async def run(self) -> None:
@@ -129,15 +126,15 @@ class NodeDrivers:
         while True:
             await self._ready.wait()
             self._ready.clear()
-            wanted, self._wanted = self._wanted, {}
-            for name, drivers in wanted.items():
+            pending, self._pending = self._pending, {}
+            for name, drivers in pending.items():
                 try:
                     await self._write(name, drivers)
                 except Exception as error:
                     log.warning("cannot record the CSI drivers of node %s: %s", name, error)
                     if not isinstance(error, ApiError) or error.reason not in ("Forbidden", "Invalid", "BadRequest"):
-                        self._wanted.setdefault(name, drivers)
-            if self._wanted:
+                        self._pending.setdefault(name, drivers)
+            if self._pending:
                 await self._sleep(RETRY_S)
                 self._ready.set()
 
@@ -148,30 +145,30 @@ class NodeDrivers:
         patch = node_metadata(node, drivers)
         if patch is not None:
             await self._client.patch(Node, name, patch)
-        wanted = csi_node(node, drivers)
-        held = await self._held(name)
-        if held is None:
-            await self._client.create(wanted)
+        desired = csi_node(node, drivers)
+        current = await self._get_csi_node(name)
+        if current is None:
+            await self._client.create(desired)
             return
-        if [_entry(one) for one in held["spec"].get("drivers") or ()] == [
-            _entry(one) for one in wanted["spec"]["drivers"]
+        if [_entry(driver) for driver in current["spec"].get("drivers") or ()] == [
+            _entry(driver) for driver in desired["spec"]["drivers"]
         ]:
             return
-        wanted["metadata"]["resourceVersion"] = held["metadata"]["resourceVersion"]
-        first = without_changed(held, wanted)
-        if first is not None:
-            written = await self._client.update(first)
-            wanted["metadata"]["resourceVersion"] = written["metadata"]["resourceVersion"]
-        await self._client.update(wanted)
+        desired["metadata"]["resourceVersion"] = current["metadata"]["resourceVersion"]
+        intermediate = without_changed(current, desired)
+        if intermediate is not None:
+            written = await self._client.update(intermediate)
+            desired["metadata"]["resourceVersion"] = written["metadata"]["resourceVersion"]
+        await self._client.update(desired)
 
-    async def _held(self, name: str) -> Document | None:
+    async def _get_csi_node(self, name: str) -> Document | None:
         try:
-            found: Document = await self._client.get(CSI_NODE, name)
+            document: Document = await self._client.get(CSI_NODE, name)
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
             return None
-        return found
+        return document
 
 
 def _entry(driver: Mapping[str, Any]) -> tuple[Any, ...]:

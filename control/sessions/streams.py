@@ -34,7 +34,7 @@ from steersman.v1 import node_pb2, streams_pb2
 
 Frame = streams_pb2.StreamFrame
 
-SESSION_WAIT_S = 5.0  # for a node's session: after an election, or a restart of its agent, it has another in a moment
+SESSION_WAIT_S = 5.0  # a node reconnects quickly after an election or an agent restart
 POLL_INTERVAL_S = 0.05  # while waiting for a session or a leader
 OPEN_TIMEOUT_S = 10.0  # for the agent to dial back: a busy node takes a moment, a dead one's session ends sooner
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
@@ -57,7 +57,7 @@ class Bridge:
         self.node = node
         self.opened = asyncio.Event()
         self.closed = asyncio.Event()  # one side is gone
-        self.ended = False  # the agent's side, by itself
+        self.ended = False  # the agent ended the stream itself
         self.to_agent = FrameQueue()
         self.to_client = FrameQueue()
 
@@ -95,29 +95,29 @@ class Target(NamedTuple):
 
     @property
     def not_connected(self) -> ApiError:
-        whose = f' of pod "{self.pod}"' if self.pod else ""
-        return unavailable(f'node "{self.node}"{whose} is not connected to the control plane')
+        of_pod = f' of pod "{self.pod}"' if self.pod else ""
+        return unavailable(f'node "{self.node}"{of_pod} is not connected to the control plane')
 
 
 def target_of(feeds: Feeds, start: Frame) -> Target:
-    """Raises ApiError: there is no such node, pod or container, or the pod has no node yet."""
+    """Resolve a stream's target. Raises ApiError for an unknown node, pod or container, or an unscheduled pod."""
     if (kind := start.WhichOneof("frame") or "") in ("page", "volumes", "inspect"):
         node = getattr(start, kind).node
         if feeds.get("Node", node) is None:
             raise not_found("nodes", node)
         return Target(node, start)
-    start, pod = _placed(feeds, start)
+    start, pod = _resolve_pod(feeds, start)
     return Target(pod.node_name, start, pod.name)
 
 
-def _placed(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:
-    """The request with namespace and container named, and its pod. Raises ApiError."""
-    placed = Frame()
-    placed.CopyFrom(start)
-    kind = placed.WhichOneof("frame")
+def _resolve_pod(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:
+    """Return the request with its namespace and container filled in, and its pod. Raises ApiError."""
+    resolved = Frame()
+    resolved.CopyFrom(start)
+    kind = resolved.WhichOneof("frame")
     if kind not in METHODS:
         raise bad_request(f"the first frame of a stream must contain one of {', '.join(METHODS)}")
-    request = getattr(placed, kind)
+    request = getattr(resolved, kind)
     request.namespace = request.namespace or "default"
     if not request.pod:
         raise bad_request("a pod name is required")
@@ -125,14 +125,14 @@ def _placed(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:
         raise bad_request("you must specify at least one command for the container")
     if kind == "dial" and not 0 < request.port < 65536:
         raise bad_request(f"invalid port {request.port}: must be between 1 and 65535")
-    held = feeds.pods.get(request.namespace, request.pod)
-    if held is None:
+    pod = feeds.pods.get(request.namespace, request.pod)
+    if pod is None:
         raise not_found("pods", request.pod)
-    if not held.node_name:
+    if not pod.node_name:
         raise bad_request(f"pod {request.pod} does not have a host assigned")
     if kind != "dial":
-        request.container = choose_container(Pod.decode(held.raw), request.container)
-    return placed, held
+        request.container = choose_container(Pod.decode(pod.raw), request.container)
+    return resolved, pod
 
 
 async def follower_of(target: Target, feeds: Feeds, coordinator: Coordinator, sleep: Sleep = asyncio.sleep) -> str:
@@ -235,26 +235,26 @@ async def _receive_output(bridge: Bridge, context: Any) -> None:
 
 
 def choose_container(pod: Pod, name: str) -> str:
-    """The container that a request means: the one it names, the only one, or the one that the pod's annotation names.
+    """Return the named container, or else the pod's only container or its annotated default.
 
     Raises:
-        ApiError: 400, in Kubernetes' words.
+        ApiError: 400, with the same message as in Kubernetes.
     """
-    plain = [container.name for container in pod.spec.containers]
+    regular = [container.name for container in pod.spec.containers]
     others = {
         "init": [container.name for container in pod.spec.init_containers],
         "ephemeral": [container.name for container in pod.spec.ephemeral_containers],
     }
     if name:
-        if name not in (*plain, *others["init"], *others["ephemeral"]):
+        if name not in (*regular, *others["init"], *others["ephemeral"]):
             raise bad_request(f"container {name} is not valid for pod {pod.name}")
         return name
-    if len(plain) == 1:
-        return plain[0]
-    wanted = pod.metadata.annotations.get(DEFAULT_CONTAINER, "")
-    if wanted in plain:
-        return wanted
-    message = f"a container name must be specified for pod {pod.name}, choose one of: [{' '.join(plain)}]"
+    if len(regular) == 1:
+        return regular[0]
+    default = pod.metadata.annotations.get(DEFAULT_CONTAINER, "")
+    if default in regular:
+        return default
+    message = f"a container name must be specified for pod {pod.name}, choose one of: [{' '.join(regular)}]"
     for kind, names in others.items():
         if names:
             message += f" or one of the {kind} containers: [{' '.join(names)}]"
@@ -294,7 +294,7 @@ async def serve_frames(duplex: Duplex, context: Any) -> None:
 
 
 async def _feed(duplex: Duplex, context: Any) -> None:
-    """What the client sends: input, sizes; the end of its half closes the standard input, not the stream."""
+    """Forward the client's input and resize frames. A half-close ends standard input, but not the stream."""
     while (frame := await context.read()) is not grpc.aio.EOF:
         if frame.WhichOneof("frame") in ("stdin", "close_stdin", "resize", "volume_end"):
             await duplex.send(frame)
