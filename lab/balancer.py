@@ -1,11 +1,12 @@
 """The lab's load balancer: connections to 127.0.0.1 are relayed to the members, from inside the lab.
 
-It first listens on 127.0.0.1 in the machine's own network namespace, then enters the switch's: listening sockets stay
-where they were made, new ones are made where the process is. So clients outside reach the API though no route leads to
-the lab. Addresses of the switch are listened on afterwards, for clients inside. A new connection goes to the members in
-turn; one that cannot be reached is passed over. A dead member's connections are closed within seconds, so that clients
-turn to another. A member counts as dead when its kernel leaves retransmissions unanswered; one that answers but reads
-nothing is slow, and is waited for. (TCP_USER_TIMEOUT would not tell them apart.)
+It first listens on 127.0.0.1 in the machine's network namespace, and then enters the switch's namespace. A socket stays
+in the namespace in which it was created, so outside clients reach the API without a route to the lab. It then listens
+on the switch's addresses, for clients inside the lab.
+
+Connections are distributed round-robin, skipping unreachable members. A dead member's connections are closed within
+seconds, so that clients reconnect. A member is dead if its kernel does not answer retransmissions. A member that
+answers but does not read is only slow. (TCP_USER_TIMEOUT would not tell the two apart.)
 
 The members are listed in a file, address -> ["HOST:PORT", …], which is read again when it is replaced: open connections
 stay, new ones go to the members that it then lists. A file that cannot be read changes nothing.
@@ -37,16 +38,16 @@ CLONE_NEWNET = 0x40000000
 
 
 class Relay(asyncio.Protocol):
-    """One end of a relayed connection: what arrives here is written to the other end, with back-pressure.
+    """One end of a relayed connection. It writes received data to the other end, with back-pressure.
 
-    What arrives before the other end is there waits, one read of it at most. A half-closed connection goes on in its
-    other direction; when both ends have said that they are done, both are closed.
+    At most one read is buffered before the other end is connected. A half-closed connection continues in the other
+    direction. Both ends are closed once both have received EOF.
     """
 
     def __init__(self) -> None:
         self.peer: Relay | None = None
         self.transport: asyncio.Transport | None = None
-        self.done = False  # its sender has ended
+        self.done = False  # EOF was received
         self.early = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -137,16 +138,16 @@ class ClientConnection(Relay):
         first, members = next(self._turn), list(self._members)  # the list may change meanwhile
         for timeout, i in itertools.product(CONNECT_TIMEOUTS_S, range(len(members))):
             host, port = members[(first + i) % len(members)]
-            back = Relay()
+            backend = Relay()
             try:
                 async with asyncio.timeout(timeout):
-                    await loop.create_connection(lambda back=back: back, host, port)  # type: ignore[misc]
+                    await loop.create_connection(lambda backend=backend: backend, host, port)  # type: ignore[misc]
             except (OSError, TimeoutError):
                 continue
             finally:
-                if self.transport is None and back.transport is not None:  # the client went while we dialled
-                    back.transport.abort()
-            self.join(back)
+                if self.transport is None and backend.transport is not None:  # the client disconnected meanwhile
+                    backend.transport.abort()
+            self.join(backend)
             return
         if self.transport is not None:
             self.transport.abort()
@@ -180,9 +181,9 @@ Routes = dict[Address, list[Address]]
 
 
 def read_routes(file: Path) -> Routes:
-    """Where to listen -> the members behind it. Raises OSError, ValueError."""
-    found = json.loads(file.read_text())
-    return {_address(at): [_address(member) for member in members] for at, members in found.items()}
+    """Return the members for each listen address. Raises OSError, ValueError."""
+    document = json.loads(file.read_text())
+    return {_address(address): [_address(member) for member in members] for address, members in document.items()}
 
 
 def _address(text: str) -> Address:
@@ -198,14 +199,14 @@ def write_routes(file: Path, routes: dict[str, list[str]]) -> None:
 def refresh(file: Path, routes: Routes, seen: int) -> int:
     """Load the file unless it is the version that was `seen`; returns its version."""
     try:
-        now = file.stat().st_mtime_ns
-        if now != seen:
-            for at, members in read_routes(file).items():
-                if at in routes and members:
-                    routes[at][:] = members
+        mtime = file.stat().st_mtime_ns
+        if mtime != seen:
+            for address, members in read_routes(file).items():
+                if address in routes and members:
+                    routes[address][:] = members
     except (OSError, ValueError):
         return seen
-    return now
+    return mtime
 
 
 async def follow(file: Path, routes: Routes) -> None:
@@ -219,19 +220,19 @@ async def follow(file: Path, routes: Routes) -> None:
 async def serve(namespace: str, file: Path) -> None:
     """Relay each route's address to its members, until cancelled."""
     routes = read_routes(file)
-    outside = {at: _listen(at) for at in routes if at[0] == "127.0.0.1"}
+    outside = {address: _listen(address) for address in routes if address[0] == "127.0.0.1"}
     enter_network(namespace)
     loop = asyncio.get_running_loop()
-    for at, members in routes.items():
-        sock = outside.get(at) or _listen(at)
+    for address, members in routes.items():
+        sock = outside.get(address) or _listen(address)
         await loop.create_server(functools.partial(ClientConnection, members, itertools.count()), sock=sock)
     await asyncio.gather(close_dead(), follow(file, routes))
 
 
-def _listen(at: Address) -> socket.socket:
+def _listen(address: Address) -> socket.socket:
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    sock.bind(at)
+    sock.bind(address)
     sock.listen(512)
     return sock
 

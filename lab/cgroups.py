@@ -18,7 +18,7 @@ from pathlib import Path
 ROOT = Path("/sys/fs/cgroup")
 ACCOUNTING_CONTROLLERS = ("cpuacct", "memory")  # controllers of version 1 that count what is used
 CONTROLLERS = ("cpu", "memory", "pids")  # of version 2: those that measure and limit hosts and pods
-MACHINE_SHARES = 10240  # of processor time: a group weighs as much as ten processes beside it (1024 each), not as one
+MACHINE_SHARES = 10240  # CPU weight of a group: as much as ten ordinary processes (1024 each)
 
 
 def _v1() -> bool:
@@ -30,10 +30,10 @@ def _base() -> Path:
 
 
 def create(group: str, *, everywhere: bool = False) -> list[Path]:
-    """Make the group; returns the files to which a process' id is written to put it there.
+    """Create a cgroup, and return the `cgroup.procs` files through which a process joins it.
 
-    Of version 1 not only the freezer's: those that count CPU time and memory show what a host of the lab uses.
-    `everywhere`: in every hierarchy, for a machine that manages its part of them itself.
+    On cgroup v1, this uses the freezer and the accounting hierarchies. With `everywhere`, it uses all hierarchies, for
+    a host that manages its own cgroups.
     """
     roots = [_base()]
     if _v1() and everywhere:
@@ -77,15 +77,15 @@ def _allow_all_processors(root: Path, group: str) -> None:
 
 
 def processes(group: str) -> list[int]:
-    """Ids of all processes in the group and below, as the machine's own namespace counts them."""
-    found: list[int] = []
+    """Return the PIDs of all processes in the cgroup and its descendants, in the machine's PID namespace."""
+    pids: list[int] = []
     for directory, _, files in os.walk(_base() / group):
         if "cgroup.procs" in files:
             try:
-                found += map(int, (Path(directory) / "cgroup.procs").read_text().split())
+                pids += map(int, (Path(directory) / "cgroup.procs").read_text().split())
             except OSError:
-                continue  # the group went while we looked
-    return found
+                continue  # the cgroup was removed meanwhile
+    return pids
 
 
 def freeze(group: str, *, frozen: bool) -> None:
@@ -122,7 +122,7 @@ def signal_all(group: str, number: int = signal.SIGKILL) -> int:
 
 
 def remove(group: str) -> None:
-    """Remove the group and everything below from every hierarchy; what still has processes stays."""
+    """Remove the cgroup and its descendants from every hierarchy, except those that still have processes."""
     roots = [path for path in ROOT.iterdir() if path.is_dir()] if _v1() else [ROOT]
     for root in roots:
         for directory, _, _ in os.walk(root / group, topdown=False):

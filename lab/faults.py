@@ -22,14 +22,12 @@ from steersman._files import write_atomically
 from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
 
-ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # as a host sees the directory `etc` of its own
+ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # the host's own `etc` directory, as seen from inside the host
 SLOW_DISK: Final = Path(__file__).with_name("slowdisk")
-# A clock that is set leaves the time since the boot alone.
+# Setting the wall clock does not affect the monotonic clock.
 FAKETIME: Final = {"DONT_FAKE_MONOTONIC": "1", "FAKETIME_CACHE_DURATION": "1"}
-SPARE_DISK_BYTES: Final = (
-    128 << 20
-)  # bytes that a host's small disk has beside what it holds: a log grows by whole segments
-MAX_STATE_BYTES: Final = 1 << 30  # bytes of a host's state that are copied into memory for that
+SPARE_DISK_BYTES: Final = 128 << 20  # free space on a host's small disk; the Raft log grows by whole segments
+MAX_STATE_BYTES: Final = 1 << 30  # the largest state that is copied to a small disk, which is in memory
 POLL_S: Final = 0.05
 
 
@@ -54,20 +52,20 @@ def powered_off(topology: Topology, *victims: Host) -> Iterator[None]:
 
 
 def _switch_on(topology: Topology, host: Host) -> None:
-    with suppress(LabError):  # it is off, unless somebody interrupted its end
+    with suppress(LabError):  # the host is already off, unless powering it off was interrupted
         hosts.kill(topology, host)
     cluster.start(topology, host)
 
 
 @contextmanager
-def split(topology: Topology, here: Collection[str]) -> Iterator[None]:
-    """Nothing passes between these hosts and all others, nor the clients outside."""
-    there = [name for name in (*(host.name for host in topology.hosts), "api") if name not in here]
+def split(topology: Topology, isolated: Collection[str]) -> Iterator[None]:
+    """Partition these hosts from all other hosts and from outside clients."""
+    others = [name for name in (*(host.name for host in topology.hosts), "api") if name not in isolated]
     try:
-        for one in here:
-            for other in there:
-                network.cut(topology, one, other)
-                network.cut(topology, other, one)
+        for host_name in isolated:
+            for other in others:
+                network.cut(topology, host_name, other)
+                network.cut(topology, other, host_name)
         yield
     finally:
         network.heal(topology)
@@ -75,20 +73,20 @@ def split(topology: Topology, here: Collection[str]) -> Iterator[None]:
 
 def kill_service(topology: Topology, host: Host, service: str) -> None:
     """`kill -9`; returns when the host's first process has started it again. Raises LabError."""
-    before = _running(topology, host, service)
+    before = _wait_for_pid(topology, host, service)
     os.kill(before, signal.SIGKILL)
-    _running(topology, host, service, other_than=before)
+    _wait_for_pid(topology, host, service, other_than=before)
 
 
-def _running(topology: Topology, host: Host, service: str, *, other_than: int = 0) -> int:
-    """The id of a service's process; waits for one."""
+def _wait_for_pid(topology: Topology, host: Host, service: str, *, other_than: int = 0) -> int:
+    """Wait until a service is running, and return its PID."""
     clock = SystemClock()
     deadline = clock.monotonic() + patience(60.0)
-    while (found := hosts.services(topology, host).get(service, 0)) in (0, other_than):
+    while (pid := hosts.services(topology, host).get(service, 0)) in (0, other_than):
         if clock.monotonic() > deadline:
             raise LabError(f"{service} is not running on {host.name}: see {topology.host_directory(host) / 'log'}")
         time.sleep(POLL_S)
-    return found
+    return pid
 
 
 @contextmanager
@@ -110,11 +108,10 @@ def _libfaketime() -> Path | None:
 
 @contextmanager
 def own_clock(topology: Topology, host: Host, service: str) -> Iterator[Callable[[str], None]]:
-    """A clock of its own for a service, where hosts share the machine's; yields a function that sets it, to "-2h" or
-    "+0" (right).
+    """Give a service a fake clock. Yield a function that sets its offset, such as "-2h" or "+0".
 
     Raises:
-        LabError: the library that does it is missing.
+        LabError: libfaketime is not installed.
     """
     library = _libfaketime()
     if library is None and debian.can_install():
@@ -126,7 +123,7 @@ def own_clock(topology: Topology, host: Host, service: str) -> Iterator[Callable
     clock.write_text("+0")
     settings = {"LD_PRELOAD": str(library), "FAKETIME_TIMESTAMP_FILE": str(ETC / clock.name), **FAKETIME}
     with _started_with(topology, host, service, settings):
-        yield lambda ahead: write_atomically(clock, ahead)
+        yield lambda offset: write_atomically(clock, offset)
 
 
 @contextmanager
@@ -151,12 +148,12 @@ def state_bytes(topology: Topology, host: Host) -> int:
 
 @contextmanager
 def small_disk(topology: Topology, host: Host, room: int = SPARE_DISK_BYTES) -> Iterator[Path]:
-    """A disk of its own for a host's state, with so much room left; yields its mount point.
+    """Move a host's state to a tmpfs with `room` free bytes, and yield the mount point.
 
-    The host's power is cut before and after. What it wrote meanwhile is kept.
+    The host is power-cycled on entry and on exit. Data written in between is kept.
 
     Raises:
-        LabError: it holds more than fits into memory.
+        LabError: the state is larger than MAX_STATE_BYTES.
     """
     state = topology.host_directory(host) / "state"
     used = state_bytes(topology, host)
@@ -164,7 +161,7 @@ def small_disk(topology: Topology, host: Host, room: int = SPARE_DISK_BYTES) -> 
         raise LabError(
             f"{host.name} has {used >> 20} MiB of data, and a full disk can be simulated only up to {MAX_STATE_BYTES >> 20} MiB"
         )
-    disk, kept = state.with_name("small-disk"), state.with_name("state.kept")
+    disk, saved = state.with_name("small-disk"), state.with_name("state.kept")
     disk.mkdir(exist_ok=True)
     with suppress(LabError):
         hosts.kill(topology, host)
@@ -179,11 +176,11 @@ def small_disk(topology: Topology, host: Host, room: int = SPARE_DISK_BYTES) -> 
             hosts.kill(topology, host)
         if state.is_mount():
             _run_uninterrupted("umount", "--lazy", str(state))
-            shutil.rmtree(kept, ignore_errors=True)
-            kept.mkdir()
-            _copy(disk, kept)
+            shutil.rmtree(saved, ignore_errors=True)
+            saved.mkdir()
+            _copy(disk, saved)
             shutil.rmtree(state)  # a mix of both would not be a valid log
-            kept.rename(state)
+            saved.rename(state)
         _run_uninterrupted("umount", "--lazy", str(disk))
         disk.rmdir()
         cluster.start(topology, host)
@@ -200,7 +197,7 @@ def _run_uninterrupted(*argv: str) -> None:
 
 @contextmanager
 def filled(folder: Path) -> Iterator[None]:
-    """A file system without any room."""
+    """Fill a file system completely."""
     filler = folder / "filler"
     try:
         with suppress(OSError), filler.open("wb", buffering=0) as file:

@@ -93,7 +93,7 @@ def restrict(restrictions: dict[str, Any]) -> None:
     """
     user = restrictions["user"]
     for directory in restrictions["owned"]:
-        _give(directory, user)
+        _chown_tree(directory, user)
     _restrict_mounts(restrictions)
     os.umask(restrictions["umask"])
     capability = 0
@@ -113,7 +113,7 @@ def _prctl(option: int, first: int, second: int = 0) -> int:
     return int(_libc.prctl(option, *map(ctypes.c_ulong, (first, second, 0, 0))))
 
 
-def _give(directory: str, user: int) -> None:
+def _chown_tree(directory: str, user: int) -> None:
     """Make a user the owner of a tree. Root has written it: as the lab, or as a member of an older version."""
     for _, _, files, descriptor in os.fwalk(directory):
         for name in (".", *files):
@@ -127,11 +127,11 @@ def _restrict_mounts(restrictions: dict[str, Any]) -> None:
     _check(_libc.unshare(CLONE_NEWNS), "unshare")
     mount("none", "/", flags=MS_REC | MS_SLAVE)
     os.umask(0o022)
-    kept = {path: os.open(path, os.O_PATH) for path in (*restrictions["visible"], *DEVICES)}
+    descriptors = {path: os.open(path, os.O_PATH) for path in (*restrictions["visible"], *DEVICES)}
     for path in ("/dev", *restrictions["hidden"], *restrictions["temporary"]):
         if os.path.isdir(path):
             mount("tmpfs", path, "tmpfs", MS_NOSUID, "mode=1777" if path in restrictions["temporary"] else "mode=755")
-    for path, descriptor in kept.items():
+    for path, descriptor in descriptors.items():
         if not os.path.exists(path):
             if path in DEVICES:
                 os.close(os.open(path, os.O_CREAT))
@@ -203,7 +203,7 @@ class Service:
         self.started = _now()
 
     def ended(self, status: int) -> None:
-        """Note the end and plan the next start."""
+        """Log the exit and schedule the restart."""
         lived = _now() - self.started
         self.pause = FIRST_RESTART_S if lived > STEADY_S else min(self.pause * 2, LAST_RESTART_S)
         self.due = _now() + self.pause
@@ -233,8 +233,8 @@ def supervise(services: list[Service], files: Iterable[str] = ()) -> None:
     """Keep the services running; reap every orphan. Never returns; SIGTERM ends the host."""
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     signal.signal(signal.SIGCHLD, lambda *_: None)
-    wanted = {signal.SIGCHLD, signal.SIGTERM}
-    signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
+    signals = {signal.SIGCHLD, signal.SIGTERM}
+    signal.pthread_sigmask(signal.SIG_BLOCK, signals)
     for service in services:
         service.start()
     while True:
@@ -256,8 +256,8 @@ def supervise(services: list[Service], files: Iterable[str] = ()) -> None:
         pauses = [service.due - now for service in services if not service.pid]
         with suppress(OSError):  # the file is being replaced just now
             cover(files)
-        got = signal.sigtimedwait(wanted, max(0.01, min([*pauses, COVER_S])))
-        if got is not None and got.si_signo == signal.SIGTERM:
+        received = signal.sigtimedwait(signals, max(0.01, min([*pauses, COVER_S])))
+        if received is not None and received.si_signo == signal.SIGTERM:
             os._exit(0)
 
 

@@ -1,8 +1,7 @@
 """Boot, kill, pause and enter lab hosts.
 
-A host runs in its own process, mount, IPC and host-name namespaces beside its network namespace. Its first process
-(`lab.host_init`) is found by what the kernel says of the members of its cgroup, so nothing depends on a pid file being
-true.
+A host has its own network, PID, mount, IPC and UTS namespaces. Its init process (`lab.host_init`) is found through its
+cgroup, so nothing depends on a PID file, which could be stale.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ from steersman_cli.machine.invoker import PROXY_VARIABLES
 
 OPEN_FILES = 65536
 PKI = "/etc/steersman/pki"
-JOIN_TOKEN = "/etc/steersman/join-token"  # noqa: S105 - where it lies, not what it is
+JOIN_TOKEN = "/etc/steersman/join-token"  # noqa: S105 - a path, not a secret
 # Nodes share the user's disk, so their thresholds are small and absolute. These are environment variables so that
 # `--node-flag` overrides them, and an older agent ignores them.
 EVICTION = {
@@ -101,14 +100,14 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         others = [c for c in topology.controls if c != host]
         if host in founders or topology.store == "etcd":
             # Read at the first start only; afterwards the members are in the log. On etcd: the members to show.
-            named = dict.fromkeys((*founders, host))
-            belongs = ("--initial-cluster", ",".join(f"{c.name}={c.address}:{RAFT_PORT}" for c in named))
+            members = dict.fromkeys((*founders, host))
+            membership_flags = ("--initial-cluster", ",".join(f"{c.name}={c.address}:{RAFT_PORT}" for c in members))
         else:
-            belongs = ("--join", ",".join(f"{c.address}:{GRPC_PORT}" for c in others))
+            membership_flags = ("--join", ",".join(f"{c.address}:{GRPC_PORT}" for c in others))
         argv = [
             *steersman_servers.command("steer-control", "run", "--name", host.name),
             *("--data-dir", "/var/lib/steersman", "--pki-dir", PKI),
-            *("--raft-listen", f"{host.address}:{RAFT_PORT}", *belongs),
+            *("--raft-listen", f"{host.address}:{RAFT_PORT}", *membership_flags),
             *("--grpc-listen", f"0.0.0.0:{GRPC_PORT}", "--advertise-grpc", f"{host.address}:{GRPC_PORT}"),
             *("--rest-listen", f"0.0.0.0:{REST_PORT}", "--initial-join-token-file", f"{PKI}/join-token"),
             *("--load-balancer-addresses", topology.balancer_addresses),
@@ -150,25 +149,25 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
 
 
 def _description(topology: Topology, host: Host, secrets: dict[str, str]) -> dict[str, Any]:
-    own = topology.host_directory(host)
+    directory = topology.host_directory(host)
     names = "".join(f"{h.address} {h.name}\n" for h in topology.hosts)
     if host.role == "monitoring":
         names += f"{SWITCH_ADDRESS} kubernetes\n"  # the balancer
     binds = [
-        [str(own / "log"), "/var/log/steersman"],
-        [str(own / "etc"), "/etc/steersman"],
-        [str(own / "state"), "/var/lib/steersman"],
+        [str(directory / "log"), "/var/log/steersman"],
+        [str(directory / "etc"), "/etc/steersman"],
+        [str(directory / "state"), "/var/lib/steersman"],
     ]
     if host.role == "node":
-        binds.append([str(own / "containerd"), "/var/lib/containerd"])
-        # For drivers of volumes, which know no other place. First, as `state` hides the directory that it comes from.
-        binds.insert(0, [str(own / "kubelet"), "/var/lib/kubelet"])
+        binds.append([str(directory / "containerd"), "/var/lib/containerd"])
+        # CSI drivers expect this path. It is mounted first, because the `state` mount hides its source.
+        binds.insert(0, [str(directory / "kubelet"), "/var/lib/kubelet"])
         if not topology.offline:
             binds.insert(0, [str(topology.login_socket.parent), nodes.SOCKET_DIRECTORY])
     if host.role == "storage":
-        binds += [[str(own / "glusterd"), "/var/lib/glusterd"], [str(own / "log"), "/var/log/glusterfs"]]
+        binds += [[str(directory / "glusterd"), "/var/lib/glusterd"], [str(directory / "log"), "/var/log/glusterfs"]]
     if host.role == "registry":
-        binds.append([str(own / "images"), "/var/lib/registry"])
+        binds.append([str(directory / "images"), "/var/lib/registry"])
     return {
         "hostname": host.name,
         # Empty, so that the agent mounts its logs there even if the machine has pods of its own.
@@ -248,9 +247,7 @@ def supervise(topology: Topology, name: str, programs: dict[str, list[str]], env
 
 
 def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -> int:
-    """Start a process of the lab in a cgroup (`everywhere`: of every hierarchy), apart from this terminal; returns its
-    id.
-    """
+    """Start a detached process in a cgroup, and return its PID. For `everywhere`, see `cgroups.create`."""
     _raise_file_limit()
     membership = map(str, cgroups.create(group, everywhere=everywhere))
     with log.open("ab") as out:
@@ -265,7 +262,7 @@ def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -
         )
     while process.poll() is None and process.pid not in cgroups.processes(group):
         time.sleep(0.001)  # from then on it is found there
-    process.returncode = 0  # it outlives us, and is found by its group: no warning that it still runs
+    process.returncode = 0  # suppresses the "still running" warning: the process is meant to outlive this one
     return process.pid
 
 
@@ -276,7 +273,7 @@ def _raise_file_limit() -> None:
 
 
 def first_process(topology: Topology, host: Host) -> int:
-    """The id of the host's process 1, as the machine counts; 0 when the host is off."""
+    """Return the PID of the host's init process in the machine's PID namespace, or 0 if the host is off."""
     for pid in cgroups.processes(f"{topology.cgroup}/{host.name}"):
         try:
             status = Path(f"/proc/{pid}/status").read_text()
@@ -303,12 +300,12 @@ def state(topology: Topology, host: Host) -> str:
 
 
 def services(topology: Topology, host: Host) -> dict[str, int]:
-    """Name -> id, as the machine counts, of the host's running services."""
-    first = first_process(topology, host)
-    if not first:
+    """Return the PID of each running service of the host, in the machine's PID namespace."""
+    init_pid = first_process(topology, host)
+    if not init_pid:
         return {}
-    children = Path(f"/proc/{first}/task/{first}/children").read_text().split()
-    found: dict[str, int] = {}
+    children = Path(f"/proc/{init_pid}/task/{init_pid}/children").read_text().split()
+    pids: dict[str, int] = {}
     for pid in map(int, children):
         try:
             program = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
@@ -316,8 +313,8 @@ def services(topology: Topology, host: Host) -> dict[str, int]:
             continue
         for name, marks in SERVICE_MARKS.items():
             if any(part.endswith(marks) for part in program[:4]):
-                found[name] = pid
-    return found
+                pids[name] = pid
+    return pids
 
 
 SERVICE_MARKS = {
@@ -369,7 +366,7 @@ def wait_empty(group: str, *, tries: int = 3000) -> None:
 
 
 def pause(topology: Topology, host: Host, *, paused: bool) -> None:
-    """Stop every process of the host where it stands, or let them go on."""
+    """Freeze or thaw all processes of the host."""
     if not first_process(topology, host):
         raise LabError(f"{host.name} is off; start it with `steer lab start {host.name}`")
     cgroups.freeze(f"{topology.cgroup}/{host.name}", frozen=paused)

@@ -46,20 +46,20 @@ class File:
 
     path: str
     data: bytes = b""
-    mode: int = 0  # 0: what everybody may read, and enter if it is a directory
+    mode: int = 0  # 0: 0o644 for a file, 0o755 for a directory
     link: str = ""
     directory: bool = False
     owner: int = 0  # user and group
 
     @property
     def permissions(self) -> int:
-        """The mode that it gets."""
+        """The effective mode."""
         return self.mode or (0o755 if self.directory else 0o644)
 
 
 @dataclass(frozen=True, slots=True)
 class Blob:
-    """Bytes and what they are called."""
+    """Content with its media type."""
 
     media_type: str
     data: bytes = field(repr=False)
@@ -89,15 +89,15 @@ class BuiltImage:
 def tar(files: Sequence[File]) -> bytes:
     """An archive of files; directories that they need come before them, once."""
     out = io.BytesIO()
-    made: set[str] = set()
+    added_directories: set[str] = set()
     with tarfile.open(fileobj=out, mode="w", format=tarfile.PAX_FORMAT) as archive:
         for file in files:
             path = file.path.strip("/")
             parents = path.split("/")[:-1]
             for depth in range(1, len(parents) + 1):
-                _add_directory(archive, "/".join(parents[:depth]), 0o755, made)
+                _add_directory(archive, "/".join(parents[:depth]), 0o755, added_directories)
             if file.directory:
-                _add_directory(archive, path, file.permissions, made, file.owner)
+                _add_directory(archive, path, file.permissions, added_directories, file.owner)
                 continue
             entry = tarfile.TarInfo(path)
             entry.mode, entry.uid, entry.gid = file.permissions, file.owner, file.owner
@@ -110,10 +110,10 @@ def tar(files: Sequence[File]) -> bytes:
     return out.getvalue()
 
 
-def _add_directory(archive: tarfile.TarFile, path: str, mode: int, made: set[str], owner: int = 0) -> None:
-    if path in made:
+def _add_directory(archive: tarfile.TarFile, path: str, mode: int, added_directories: set[str], owner: int = 0) -> None:
+    if path in added_directories:
         return
-    made.add(path)
+    added_directories.add(path)
     entry = tarfile.TarInfo(path)
     entry.type, entry.mode, entry.uid, entry.gid = tarfile.DIRTYPE, mode, owner, owner
     archive.addfile(entry)
@@ -222,7 +222,7 @@ def busybox_files(busybox: Path | None = None) -> list[File]:
 
 
 def busybox_image(busybox: Path | None = None, *, annotations: Mapping[str, str] | None = None) -> BuiltImage:
-    """What `busybox:latest` is to the lab."""
+    """Build the lab's substitute for `busybox:latest`."""
     path = "PATH=/usr/local/bin:/usr/bin:/bin"
     return build([busybox_files(busybox)], command=("sh",), env=(path,), annotations=annotations)
 
@@ -250,12 +250,12 @@ def push_index(
     connect: Connect | None = None,
 ) -> Blob:
     """Upload one image for each architecture and the index that names them; see `push`."""
-    top = index(images)
+    index_blob = index(images)
     with _client(registry, connect) as client:
         for _, image in images:
             _upload(client, image, repository, image.digest)
-        client.put_manifest(repository, tag, top.media_type, top.data)
-    return top
+        client.put_manifest(repository, tag, index_blob.media_type, index_blob.data)
+    return index_blob
 
 
 def _upload(client: Client, image: BuiltImage, repository: str, target: str) -> None:

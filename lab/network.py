@@ -19,21 +19,21 @@ UPLINK = "eth0"  # a host's one interface
 
 
 def _run_uninterrupted(argv: list[str], script: str = "") -> subprocess.CompletedProcess[str]:
-    """Run a command, beyond the reach of a Ctrl-C: what it does is done whole, and `steer` itself is what stops.
+    """Run a command in its own process group, so that Ctrl-C stops `steer` but lets the command finish.
 
     It can only be interrupted before it has its own process group; it has then done nothing, and is run again.
     """
     while True:
-        done = subprocess.run(argv, input=script, capture_output=True, text=True, check=False, process_group=0)
-        if done.returncode != -signal.SIGINT:
-            return done
+        result = subprocess.run(argv, input=script, capture_output=True, text=True, check=False, process_group=0)
+        if result.returncode != -signal.SIGINT:
+            return result
 
 
 def _ip(lines: Iterable[str], namespace: str = "") -> None:
     where = ["-n", namespace] if namespace else []
-    done = _run_uninterrupted(["ip", *where, "-batch", "-"], "\n".join(lines) + "\n")
-    if done.returncode != 0:
-        raise LabError(f"`ip` failed in {namespace or 'the root namespace'}: {done.stderr.strip()}")
+    result = _run_uninterrupted(["ip", *where, "-batch", "-"], "\n".join(lines) + "\n")
+    if result.returncode != 0:
+        raise LabError(f"`ip` failed in {namespace or 'the root namespace'}: {result.stderr.strip()}")
 
 
 def exists(namespace: str) -> bool:
@@ -41,7 +41,7 @@ def exists(namespace: str) -> bool:
 
 
 def make_switch(topology: Topology) -> None:
-    """The namespace that holds the bridge."""
+    """Create the switch's namespace and bridge."""
     _ip([f"netns add {topology.switch}"])
     _ip(
         [
@@ -87,18 +87,19 @@ def set_port(topology: Topology, host: Host, *, up: bool) -> None:
 
 
 def unplug(topology: Topology, host: Host) -> None:
-    """Remove the host's cable and namespace.
+    """Remove the host's veth pair and namespace.
 
-    The cable goes first, by name: a namespace's interfaces vanish some time after it, and would be in a reboot's way.
+    The veth pair is deleted explicitly. The kernel removes a namespace's interfaces with a delay, which would break a
+    reboot.
     """
     subprocess.run(["ip", "-n", topology.switch, "link", "del", _port(host)], capture_output=True, check=False)
     delete(topology.namespace(host))
 
 
-def route(topology: Topology, wanted: Mapping[str, str], present: Mapping[str, str]) -> None:
-    """Give the switch routes to the pods: a node's address for each pod range. `present` are those that it has."""
-    lines = [f"route del {cidr}" for cidr in present if cidr not in wanted]
-    lines += [f"route replace {cidr} via {node}" for cidr, node in wanted.items() if present.get(cidr) != node]
+def route(topology: Topology, desired: Mapping[str, str], current: Mapping[str, str]) -> None:
+    """Update the switch's pod routes. Both mappings have the node address for each pod range."""
+    lines = [f"route del {cidr}" for cidr in current if cidr not in desired]
+    lines += [f"route replace {cidr} via {node}" for cidr, node in desired.items() if current.get(cidr) != node]
     if lines:
         _ip(lines, topology.switch)
 
@@ -115,8 +116,8 @@ def delete(namespace: str) -> None:
 
 def namespaces(name: str) -> list[str]:
     """All namespaces of the lab `name`, including those that a crash left behind; none of a lab `name-more`."""
-    own = re.compile(rf"st-{re.escape(name)}-(sw|registry|monitoring|storage|(control|node)-\d+)")
-    return sorted(path.name for path in NETNS.iterdir() if own.fullmatch(path.name)) if NETNS.is_dir() else []
+    pattern = re.compile(rf"st-{re.escape(name)}-(sw|registry|monitoring|storage|(control|node)-\d+)")
+    return sorted(path.name for path in NETNS.iterdir() if pattern.fullmatch(path.name)) if NETNS.is_dir() else []
 
 
 CUT_TABLE = "inet lab-cuts"
@@ -124,9 +125,9 @@ CUT_TABLE = "inet lab-cuts"
 
 def shell(namespace: str, script: str) -> None:
     """Run a shell script in a network namespace. Raises LabError."""
-    done = _run_uninterrupted(["nsenter", f"--net={NETNS / namespace}", "sh", "-ec", script])
-    if done.returncode != 0:
-        raise LabError(f"cannot configure {namespace}: {done.stderr.strip()}")
+    result = _run_uninterrupted(["nsenter", f"--net={NETNS / namespace}", "sh", "-ec", script])
+    if result.returncode != 0:
+        raise LabError(f"cannot configure {namespace}: {result.stderr.strip()}")
 
 
 def has_default_route(namespace: str) -> bool:
@@ -135,20 +136,20 @@ def has_default_route(namespace: str) -> bool:
 
 def nft(namespace: str, script: str) -> None:
     """Apply an nftables script in a network namespace. Raises LabError."""
-    done = _run_uninterrupted(["ip", "netns", "exec", namespace, "nft", "-f", "-"], script)
-    if done.returncode != 0:
-        raise LabError(f"`nft` failed in {namespace}: {done.stderr.strip()}")
+    result = _run_uninterrupted(["ip", "netns", "exec", namespace, "nft", "-f", "-"], script)
+    if result.returncode != 0:
+        raise LabError(f"`nft` failed in {namespace}: {result.stderr.strip()}")
 
 
-def shield(topology: Topology, host: Host, port: int, friends: str) -> None:
-    """Refuse connections to a port of the host except from `friends`: addresses and ranges, in nftables' notation."""
+def shield(topology: Topology, host: Host, port: int, allowed_sources: str) -> None:
+    """Reject connections to a host's port, except from `allowed_sources` (in nftables notation)."""
     nft(
         topology.namespace(host),
         f"""
         table inet lab-shield {{
             chain input {{
                 type filter hook input priority 0; policy accept;
-                iifname {UPLINK} tcp dport {port} ip saddr != {{ {friends} }} reject with tcp reset
+                iifname {UPLINK} tcp dport {port} ip saddr != {{ {allowed_sources} }} reject with tcp reset
             }}
         }}
         """,
@@ -183,10 +184,10 @@ def _has_cuts(namespace: str) -> bool:
 
 
 def cuts(topology: Topology) -> list[tuple[str, str]]:
-    """Whose packets are dropped, and by whom."""
+    """Return the (sender, receiver) pairs whose packets are dropped."""
     names = [*(host.name for host in topology.hosts), "api"]
     senders = {topology.peer_address(name): name for name in names}
-    found = []
+    pairs = []
     for name in names:
         namespace = topology.switch if name == "api" else topology.namespace(topology.host(name))
         listed = _run_uninterrupted(
@@ -194,12 +195,12 @@ def cuts(topology: Topology) -> list[tuple[str, str]]:
         )
         if listed.returncode == 0:
             addresses = re.findall(r"\d+\.\d+\.\d+\.\d+", listed.stdout)
-            found += [(senders[address], name) for address in addresses if address in senders]
-    return found
+            pairs += [(senders[address], name) for address in addresses if address in senders]
+    return pairs
 
 
 def heal(topology: Topology) -> int:
-    """Undo all cuts; returns in how many places there were some."""
+    """Remove all partitions, and return the number of namespaces that had any."""
     healed = 0
     for namespace in namespaces(topology.name):
         if _has_cuts(namespace):

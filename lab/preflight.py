@@ -25,9 +25,9 @@ TUN: Final = "/dev/net/tun"
 
 def check(topology: Topology, progress: Progress) -> None:
     """Report warnings through `progress`. Raises LabError if the lab would not start or could not run pods."""
-    found = problems(findings(topology))
-    errors = [finding for finding in found if finding.status == Status.ERROR]
-    for finding in found[len(errors) :]:
+    failed = problems(findings(topology))
+    errors = [finding for finding in failed if finding.status == Status.ERROR]
+    for finding in failed[len(errors) :]:
         progress(f"warning: {finding}")
     if errors:
         raise LabError("this machine cannot run a lab:" + "".join(f"\n  {finding}" for finding in errors))
@@ -88,8 +88,8 @@ def judge_tun(problem: str, machine: system.System) -> Finding:
 
 def configured_ranges(topology: Topology) -> dict[str, str]:
     """The pod range and the Service range of a lab, by flag."""
-    given = dict(pairwise(part for flag in topology.control_flags for part in flag.split("=", 1)))
-    return {flag: given.get(flag, default) for flag, default in DEFAULT_RANGES.items()}
+    flags = dict(pairwise(part for flag in topology.control_flags for part in flag.split("=", 1)))
+    return {flag: flags.get(flag, default) for flag, default in DEFAULT_RANGES.items()}
 
 
 def ranges(topology: Topology, routes: Sequence[Route]) -> list[Range]:

@@ -90,7 +90,7 @@ def _store(base: list[File]) -> BuiltImage:
 
 
 def catalogue() -> list[tuple[str, str, BuiltImage]]:
-    """(repository, tag, image) of everything in stock."""
+    """Return the repository, tag and image of every sample image."""
     base = images.busybox_files()
     busybox = images.busybox_image()
     return [
@@ -101,7 +101,7 @@ def catalogue() -> list[tuple[str, str, BuiltImage]]:
     ]
 
 
-def push_all(topology: Topology, wanted: list[tuple[str, str, BuiltImage]]) -> None:
+def push_all(topology: Topology, samples: list[tuple[str, str, BuiltImage]]) -> None:
     """Upload images to the registry host of bare hosts; call it in a thread of its own, which it moves into the lab's network.
 
     Raises:
@@ -109,15 +109,15 @@ def push_all(topology: Topology, wanted: list[tuple[str, str, BuiltImage]]) -> N
     """
     enter_network(topology.switch)
     url = f"http://{REGISTRY_ADDRESS}:{REGISTRY_PORT}"
-    left = REGISTRY_START_S
-    for repository, tag, image in wanted:
+    remaining_s = REGISTRY_START_S
+    for repository, tag, image in samples:
         while True:
             try:
                 images.push(image, url, repository, tag)
                 break
             except ConnectionError as error:
-                left -= 0.05
-                if left <= 0:
+                remaining_s -= 0.05
+                if remaining_s <= 0:
                     raise LabError(f"the lab's registry is not responding: {error}") from error
                 time.sleep(0.05)
             except (OSError, RuntimeError) as error:
@@ -126,14 +126,14 @@ def push_all(topology: Topology, wanted: list[tuple[str, str, BuiltImage]]) -> N
 
 def by_name() -> dict[str, BuiltImage]:
     """The images for the cluster's registry."""
-    wanted = {f"{LAB_REGISTRY}/{repository}:{tag}": image for repository, tag, image in catalogue()}
+    samples = {f"{LAB_REGISTRY}/{repository}:{tag}": image for repository, tag, image in catalogue()}
     stand_in = images.busybox_image(annotations=STAND_IN)
-    return wanted | {f"busybox:{tag}": stand_in for tag in BUSYBOX_TAGS}
+    return samples | {f"busybox:{tag}": stand_in for tag in BUSYBOX_TAGS}
 
 
-def push_missing(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> list[str]:
+def push_missing(cluster: ClusterConfig, samples: Mapping[str, BuiltImage]) -> list[str]:
     """Store those images that the cluster's registry lacks, and return their names. Raises LabError."""
-    left = REGISTRY_START_S
+    remaining_s = REGISTRY_START_S
     while True:
         try:
             with ClusterRegistry.of(cluster) as registry:
@@ -141,12 +141,12 @@ def push_missing(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> li
                 reserved = {parse(f"{image.name}:{image.tag}") for image in registry.list() if image.missing}
                 return [
                     name
-                    for name, image in wanted.items()
+                    for name, image in samples.items()
                     if parse(name) not in reserved and _push_if_absent(registry, parse(name), image)
                 ]
         except ApiError as error:  # there may be no leader just now
-            left -= 0.1
-            if left <= 0:
+            remaining_s -= 0.1
+            if remaining_s <= 0:
                 raise LabError(f"cannot push the example images to the cluster's registry: {error}") from error
             time.sleep(0.1)
 

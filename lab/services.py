@@ -6,8 +6,8 @@ connection to a ready endpoint from inside the lab's switch, to which it adds ro
 likewise, and so are Ingresses, by the nodes' proxies, all on the lab's first address. Pods see the switch's address as
 their client's. Pods in their node's network can ask to be published on localhost (`lab.hostnetwork`).
 
-It follows Services as any client does. While the control plane is away it goes on with what it knows. A port that
-another process on this machine uses is left to it; the Service gets an event that says so, and the port is tried again.
+It watches Services like any client, and keeps its last configuration while the control plane is unavailable. If another
+process on this machine uses a port, it records an event on the Service and retries.
 
     python -m lab.services NAME
 """
@@ -79,36 +79,40 @@ class Backends:
 
     def admits(self, client: str) -> bool:
         address = ipaddress.ip_address(client)
-        return self.sources is None or any(address in ipaddress.ip_network(one) for one in self.sources)
+        return self.sources is None or any(address in ipaddress.ip_network(cidr) for cidr in self.sources)
 
 
 def listeners(
     services: Iterable[Service], slices: Iterable[EndpointSlice], topology: Topology
 ) -> dict[Listener, Backends]:
-    """The listeners to open, with their backends. Of two Services that want one, the first by name gets it."""
-    of_service: dict[str, list[EndpointSlice]] = {}
-    for piece in slices:
-        of_service.setdefault(f"{piece.namespace}/{piece.metadata.labels.get(SERVICE_LABEL)}", []).append(piece)
-    found: dict[Listener, Backends] = {}
-    for service in sorted(services, key=lambda one: one.key):
+    """Return the listeners to open, with their backends. In a port conflict, the first Service by name wins."""
+    slices_by_service: dict[str, list[EndpointSlice]] = {}
+    for endpoint_slice in slices:
+        slices_by_service.setdefault(
+            f"{endpoint_slice.namespace}/{endpoint_slice.metadata.labels.get(SERVICE_LABEL)}", []
+        ).append(endpoint_slice)
+    by_listener: dict[Listener, Backends] = {}
+    for service in sorted(services, key=lambda service: service.key):
         if service.spec.type not in ("LoadBalancer", "NodePort"):
             continue
-        balancers = [one.ip for one in service.status.load_balancer.ingress if topology.is_balancer(one.ip)]
+        balancers = [ingress.ip for ingress in service.status.load_balancer.ingress if topology.is_balancer(ingress.ip)]
         if service.key == proxyservice.KEY:  # Ingresses answer where node ports do, too: an address known beforehand
             balancers.append(topology.node_port_address)
         sticky = service.spec.session_affinity == "ClientIP"
         for port in service.spec.ports:
             if port.protocol not in ("TCP", "UDP"):
                 continue
-            endpoints = tuple((one.address, one.port) for one in targets_of(port, of_service.get(service.key, ()), ""))
+            endpoints = tuple(
+                (target.address, target.port) for target in targets_of(port, slices_by_service.get(service.key, ()), "")
+            )
             backends = Backends(service.key, endpoints, sticky)
             if port.node_port:
-                found.setdefault(Listener(topology.node_port_address, port.node_port, port.protocol), backends)
+                by_listener.setdefault(Listener(topology.node_port_address, port.node_port, port.protocol), backends)
             for address in balancers:
-                found.setdefault(
+                by_listener.setdefault(
                     Listener(address, port.port, port.protocol), replace(backends, sources=source_ranges(service))
                 )
-    return found
+    return by_listener
 
 
 # --- open listeners --------------------------------------------------------------------------------------------------
@@ -170,24 +174,24 @@ class OpenListener:
 class ListenerManager:
     """Keeps open the listeners that `listeners` returns."""
 
-    def __init__(self, machine: ThreadPoolExecutor, complain: Callable[[Listener, Backends, str], None]) -> None:
+    def __init__(self, machine: ThreadPoolExecutor, on_bind_error: Callable[[Listener, Backends, str], None]) -> None:
         self._machine = machine  # a thread in the machine's own network namespace
-        self._complain = complain
+        self._on_bind_error = on_bind_error
         self._open: dict[Listener, OpenListener] = {}
 
-    async def follow(self, wanted: Mapping[Listener, Backends]) -> bool:
+    async def follow(self, desired: Mapping[Listener, Backends]) -> bool:
         """Open, update and close listeners; returns whether all that should be open are."""
-        for listener in [listener for listener in self._open if listener not in wanted]:
+        for listener in [listener for listener in self._open if listener not in desired]:
             self._open.pop(listener).close()
         complete = True
-        for listener, backends in wanted.items():
+        for listener, backends in desired.items():
             if listener in self._open:
                 self._open[listener].backends = backends
                 continue
             try:
                 sock = await asyncio.get_running_loop().run_in_executor(self._machine, _listen, listener)
             except OSError as error:
-                self._complain(listener, backends, error.strerror or str(error))
+                self._on_bind_error(listener, backends, error.strerror or str(error))
                 complete = False
                 continue
             self._open[listener] = OpenListener(backends)
@@ -225,11 +229,9 @@ async def serve(name: str) -> None:
         caches: tuple[Cache[Any], ...] = (services, slices, nodes, pods)
         changed = asyncio.Event()
 
-        def complain(listener: Listener, backends: Backends, why: str) -> None:
+        def on_bind_error(listener: Listener, backends: Backends, reason: str) -> None:
             where = f"{listener.address}:{listener.port}"
-            text = (
-                f"Cannot publish this Service at {where}: {why} on this machine. Free the port, or use a different one"
-            )
+            text = f"Cannot publish this Service at {where}: {reason} on this machine. Free the port, or use a different one"
             namespace, name = backends.service.split("/")
             if (owner := services.get(namespace, name) or pods.get(namespace, name)) is not None:
                 recorder.record(reference(owner), "Warning", "PortTaken", text)
@@ -242,22 +244,22 @@ async def serve(name: str) -> None:
         group.create_task(_follow_members(client))
         for cache in caches:
             await cache.synced()
-        manager = ListenerManager(machine, complain)
+        manager = ListenerManager(machine, on_bind_error)
         routes: dict[str, str] = {}  # to pods, by way of their nodes
         while True:
             changed.clear()
-            present = {
-                one.spec.pod_cidr: one.internal_ip for one in nodes.list() if one.spec.pod_cidr and one.internal_ip
+            desired_routes = {
+                node.spec.pod_cidr: node.internal_ip for node in nodes.list() if node.spec.pod_cidr and node.internal_ip
             }
-            if present != routes:
-                await asyncio.to_thread(network.route, topology, present, routes)
-                routes = present
-            wanted = listeners(services.list(), slices.list(), topology)
+            if desired_routes != routes:
+                await asyncio.to_thread(network.route, topology, desired_routes, routes)
+                routes = desired_routes
+            desired = listeners(services.list(), slices.list(), topology)
             for pod in pods.list():
                 for port, protocol in await asyncio.to_thread(hostnetwork.listening_ports, topology, pod):
                     backends = Backends(pod.key, ((pod.status.host_ip, port),))
-                    wanted.setdefault(Listener(LOCALHOST, port, protocol), backends)
-            complete = await manager.follow(wanted)
+                    desired.setdefault(Listener(LOCALHOST, port, protocol), backends)
+            complete = await manager.follow(desired)
             try:
                 async with asyncio.timeout(hostnetwork.POLL_S if pods.list() else None if complete else BIND_RETRY_S):
                     await changed.wait()

@@ -98,11 +98,11 @@ def list_clusters(output: str) -> None:
         known = clusters.names().items()
         return await asyncio.gather(*(clusters.described(name, provider, hosts=False) for name, provider in known))
 
-    found = run(describe_all())
+    documents = run(describe_all())
     if output == "json":
-        print_json(found)
-    elif found:
-        _print_table(found)
+        print_json(documents)
+    elif documents:
+        _print_table(documents)
     else:
         click.echo("No clusters found. Create one with `steer cluster create NAME`.", err=True)
 
@@ -140,7 +140,7 @@ def describe(name: str, output: str) -> None:
 
     known = clusters.names()
     if name not in known:
-        clusters.provider_of(name)  # says which there are
+        clusters.provider_of(name)  # raises an error that lists the known clusters
     document = run(clusters.described(name, known[name], hosts=True))
     if output == "json":
         print_json(document)
@@ -173,7 +173,7 @@ def resize(name: str, num_nodes: int, delete_volumes: bool, quiet: bool) -> None
     _check_nodes(name, num_nodes)
     clusters.provider_of(name)
     if not quiet:
-        _ask(f"[{name}] will be resized to {num_nodes} node{'s' * (num_nodes != 1)}.")
+        _confirm(f"[{name}] will be resized to {num_nodes} node{'s' * (num_nodes != 1)}.")
     clusters.resize(name, num_nodes, timed(), delete_volumes=delete_volumes)
     print_line(f"Resized [{name}].")
 
@@ -235,19 +235,19 @@ def delete(names: tuple[str, ...], quiet: bool) -> None:
     """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
-    makers = {name: clusters.provider_of(name).name for name in names}
+    providers = {name: clusters.provider_of(name).name for name in names}
     if not quiet:
-        lines = "\n".join(f" - [{name}] in [{provider}]" for name, provider in makers.items())
-        _ask(f"The following clusters will be deleted.\n{lines}\n")
-    for name in makers:
+        lines = "\n".join(f" - [{name}] in [{provider}]" for name, provider in providers.items())
+        _confirm(f"The following clusters will be deleted.\n{lines}\n")
+    for name in providers:
         click.echo(f"Deleting cluster {name}...", err=True)
         clusters.delete(name, timed())
         print_line(f"Deleted [{name}].")
 
 
-def _ask(what: str) -> None:
+def _confirm(message: str) -> None:
     """Ask the user to confirm; the command ends if they do not, or cannot."""
-    click.echo(what, err=True)
+    click.echo(message, err=True)
     try:
         agreed = click.confirm("Do you want to continue", default=True, err=True)
     except click.Abort:

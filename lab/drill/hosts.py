@@ -19,8 +19,8 @@ class Hosts(Protocol):
     """The hosts of a cluster, by name. Each fault lasts as long as its `with`. All raise LabError.
 
     Attributes:
-        name: the cluster's.
-        killed_means: what killing a host means, in words.
+        name: the name of the cluster.
+        killed_means: how messages describe a killed host, such as "powered off".
     """
 
     name: str
@@ -32,8 +32,8 @@ class Hosts(Protocol):
 
     def node_killed(self, name: str) -> Fault: ...
 
-    def split(self, here: Sequence[str]) -> Fault:
-        """Nothing passes between these and the others."""
+    def split(self, isolated: Sequence[str]) -> Fault:
+        """Partition these hosts from all others."""
         ...
 
     def slow_disk(self, member: str) -> AbstractContextManager[Callable[[float], None]]:
@@ -53,7 +53,7 @@ class Hosts(Protocol):
         ...
 
     def uptime(self, node: str) -> float:
-        """What its pods read from /proc/uptime now."""
+        """Return the current value of /proc/uptime on a node."""
         ...
 
 
@@ -74,8 +74,8 @@ class LabHosts:
     def node_killed(self, name: str) -> Fault:
         return faults.powered_off(self._topology, self._topology.host(name))
 
-    def split(self, here: Sequence[str]) -> Fault:
-        return faults.split(self._topology, here)
+    def split(self, isolated: Sequence[str]) -> Fault:
+        return faults.split(self._topology, isolated)
 
     def slow_disk(self, member: str) -> AbstractContextManager[Callable[[float], None]]:
         return faults.slow_disk(self._topology, self._topology.host(member))
@@ -89,11 +89,11 @@ class LabHosts:
             yield partial(faults.filled, folder)
 
     def running(self, argument: str) -> int:
-        found = 0
+        count = 0
         for pid in cgroups.processes(self._topology.cgroup):
             with suppress(OSError):
-                found += argument.encode() in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
-        return found
+                count += argument.encode() in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+        return count
 
     def uptime(self, node: str) -> float:  # noqa: ARG002 - they share the kernel
         return uptime()

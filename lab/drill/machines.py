@@ -21,7 +21,7 @@ from steersman import Client
 from steersman.types import Node
 
 COMMAND_S: Final = 120.0
-SPARE_S: Final = 120  # beyond the time that a fault is to last: for its beginning, and for the drill to end it itself
+SPARE_S: Final = 120  # added to a fault's duration, so that the drill has time to start and remove the fault
 AS_ROOT: Final = 'if [ "$(id -u)" = 0 ]; then sh -e; else sudo -n sh -e; fi'
 MEMBER, AGENT = "steersman-control", "steersman-node"  # units
 FOLDER: Final = "/run/steersman-drill"  # exists while a fault is active
@@ -43,8 +43,8 @@ class Machines:
     killed_means = "killed"
 
     def __init__(self, name: str, client: Client, ssh: Sequence[str], seconds: float) -> None:
-        members = {one.name: one.raft_address.rpartition(":")[0] for one in client.cluster_status().members}
-        nodes = {one.name: one.internal_ip for one in client.list(Node)}
+        members = {member.name: member.raft_address.rpartition(":")[0] for member in client.cluster_status().members}
+        nodes = {node.name: node.internal_ip for node in client.list(Node)}
         self.name = name
         self.members: Sequence[str] = list(members)
         self.nodes: Sequence[str] = list(nodes)
@@ -53,7 +53,7 @@ class Machines:
         self._undone_after_s = round(seconds) + SPARE_S
         for host, address in self._addresses.items():
             unit = MEMBER if host in members else AGENT
-            self._on(
+            self._run_on(
                 host,
                 _require(
                     f"ip -o address | grep -qF {shlex.quote(f' {address}/')}",
@@ -74,21 +74,21 @@ class Machines:
             yield
 
     def node_killed(self, name: str) -> Fault:
-        """As near to a power cut as leaves a way back: no network but SSH, no agent, no container."""
-        cut, mend = self._cut([name])
+        """Simulate a power cut reversibly: block cluster traffic except SSH, and kill the agent and all containers."""
+        cut, restore = self._cut([name])
         containers = f"for task in $({TASKS} list --quiet); do {TASKS} kill --all --signal KILL $task || true; done"
-        return self._fault(name, [*cut, *_kill(AGENT), containers], [*mend, f"systemctl start {AGENT}"])
+        return self._fault(name, [*cut, *_kill(AGENT), containers], [*restore, f"systemctl start {AGENT}"])
 
     @contextmanager
-    def split(self, here: Sequence[str]) -> Iterator[None]:
+    def split(self, isolated: Sequence[str]) -> Iterator[None]:
         with ExitStack() as healing:
-            for host in dict.fromkeys(here):
-                healing.enter_context(self._fault(host, *self._cut(here)))
+            for host in dict.fromkeys(isolated):
+                healing.enter_context(self._fault(host, *self._cut(isolated)))
             yield
 
-    def _cut(self, here: Sequence[str]) -> tuple[list[str], list[str]]:
-        """The commands after which a host sends nothing to the cluster's other hosts but SSH's answers, and their inverse."""
-        others = {*self._addresses.values()} - {self._addresses[host] for host in here}
+    def _cut(self, isolated: Sequence[str]) -> tuple[list[str], list[str]]:
+        """Return the commands that drop traffic to the other hosts, except SSH replies, and the commands to undo that."""
+        others = {*self._addresses.values()} - {self._addresses[host] for host in isolated}
         rules = ["priority 1 ipproto tcp sport 22 lookup main"]
         rules += [f"priority 2 to {shlex.quote(address)} blackhole" for address in sorted(others)]
         return [f"ip rule add {rule}" for rule in rules], [f"ip rule delete {rule}" for rule in reversed(rules)]
@@ -99,7 +99,7 @@ class Machines:
 
     def own_clock(self, member: str) -> AbstractContextManager[Callable[[str], None]]:
         find = "ls /usr/lib/*/faketime/libfaketime.so.1 2>/dev/null"
-        library, *_ = self._on(
+        library, *_ = self._run_on(
             member, _require(find, "libfaketime is not installed: run apt-get install libfaketime")
         ).split()
         settings = {"LD_PRELOAD": library, "FAKETIME_TIMESTAMP_FILE": f"{FOLDER}/setting", **faults.FAKETIME}
@@ -109,12 +109,13 @@ class Machines:
     def _started_with(
         self, member: str, environment: dict[str, str], *before: str
     ) -> Iterator[Callable[[object], None]]:
-        """A member that was started again with an environment; yields a function that changes the file `setting`, which
-        is "+0" at first.
+        """Restart a member with extra environment variables.
+
+        Yield a function that writes the file `setting`, which initially contains "+0".
         """
 
         def change(value: object) -> None:
-            self._on(member, _write(f"{FOLDER}/setting", str(value)))
+            self._run_on(member, _write(f"{FOLDER}/setting", str(value)))
 
         unit = "[Service]\n" + "".join(f"Environment={name}={value}\n" for name, value in environment.items())
         files = [f"mkdir -p $(dirname {DROP_IN})", _write(DROP_IN, unit), _write(f"{FOLDER}/setting", "+0")]
@@ -124,22 +125,22 @@ class Machines:
 
     def disk(self, member: str) -> AbstractContextManager[Callable[[], Fault]]:
         """Fill all space that is not reserved for root."""
-        command = self._on(member, f"cat /proc/$(systemctl show --value --property MainPID {MEMBER})/cmdline").split(
-            "\0"
-        )
+        command = self._run_on(
+            member, f"cat /proc/$(systemctl show --value --property MainPID {MEMBER})/cmdline"
+        ).split("\0")
         folder = shlex.quote(command[command.index("--data-dir") + 1])
         fill = f"fallocate --length $(df --output=avail --block-size=1 {folder} | tail -n 1) {folder}/drill-filler"
         filled = _require(f"{fill} || [ -s {folder}/drill-filler ]", "cannot fill the disk")
         return nullcontext(partial(self._fault, member, [filled], [f"rm -f {folder}/drill-filler"]))
 
     def running(self, argument: str) -> int:
-        others = f"[{argument[0]}]{argument[1:]}"  # than grep itself
-        count = f"grep -lszx {shlex.quote(others)} /proc/[0-9]*/cmdline | wc -l"
+        pattern = f"[{argument[0]}]{argument[1:]}"  # does not match grep itself
+        count = f"grep -lszx {shlex.quote(pattern)} /proc/[0-9]*/cmdline | wc -l"
         with ThreadPoolExecutor() as pool:
-            return sum(pool.map(lambda node: int(self._on(node, count)), self.nodes))
+            return sum(pool.map(lambda node: int(self._run_on(node, count)), self.nodes))
 
     def uptime(self, node: str) -> float:
-        return float(self._on(node, "cat /proc/uptime").split()[0])
+        return float(self._run_on(node, "cat /proc/uptime").split()[0])
 
     @contextmanager
     def _fault(self, host: str, do: Sequence[str], undo: Sequence[str]) -> Iterator[None]:
@@ -151,18 +152,18 @@ class Machines:
                 _write(f"{FOLDER}/undo", script),
                 f"systemd-run --quiet {timer} sh {FOLDER}/undo",
             ]
-            self._on(host, *armed)
-            self._on(host, f"exec 9<{FOLDER}", "flock 9", *do)
+            self._run_on(host, *armed)
+            self._run_on(host, f"exec 9<{FOLDER}", "flock 9", *do)
             yield
-        finally:  # the lock: what was interrupted here may still be going on there
-            self._on(host, f"[ ! -e {FOLDER}/undo ] || flock {FOLDER} sh {FOLDER}/undo")
+        finally:  # take the lock, because an interrupted command may still be running on the host
+            self._run_on(host, f"[ ! -e {FOLDER}/undo ] || flock {FOLDER} sh {FOLDER}/undo")
 
-    def _on(self, host: str, *commands: str) -> str:
+    def _run_on(self, host: str, *commands: str) -> str:
         """Run commands as root on a host, beyond the reach of a Ctrl-C; returns their output."""
         argv = [word.replace("{name}", host).replace("{address}", self._addresses[host]) for word in self._ssh]
         script = "\n".join(["{ umask 022", *commands, "} </dev/null\n"])
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 [*argv, AS_ROOT],
                 input=script,
                 capture_output=True,
@@ -173,10 +174,10 @@ class Machines:
             )
         except (OSError, subprocess.TimeoutExpired) as error:
             raise LabError(f"cannot reach {host} with `{shlex.join(argv)}`: {error}") from None
-        if done.returncode:
-            why = done.stderr.strip()[-500:] or f"exit code {done.returncode}"
-            raise LabError(f"{host} (via `{shlex.join(argv)}`): {why}")
-        return done.stdout
+        if result.returncode:
+            reason = result.stderr.strip()[-500:] or f"exit code {result.returncode}"
+            raise LabError(f"{host} (via `{shlex.join(argv)}`): {reason}")
+        return result.stdout
 
 
 def _require(test: str, otherwise: str) -> str:

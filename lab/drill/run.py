@@ -23,50 +23,50 @@ from steersman_cli.machine.progress import Progress
 
 POLL_S: Final = 0.25
 SETTLED_S: Final = 2.0  # after the cluster noticed a silent node: until the update takes effect on the other nodes
-STEADY_S: Final = 5.0  # of being healthy, to count as recovered: longer than a silent connection looks alive
-REQUEST_S: Final = 10  # that a client waits for an answer: a busy machine is no failure
-SINGLETON_SLEEP_S: Final = 31_536_000  # the one pod sleeps for about a year: a command line of its own
+STEADY_S: Final = 5.0  # time of continuous health that counts as recovered; longer than a dead connection looks alive
+REQUEST_S: Final = 10  # client timeout; long enough for a busy machine
+SINGLETON_SLEEP_S: Final = 31_536_000  # about a year, which gives the singleton pod a unique command line
 WEB: Final = "hostname >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"
 
 CLOCK = SystemClock()
 
 
 class _Applications:
-    """What the drill brings: a Service with its pods, a client of it on each node, and a singleton pod."""
+    """The test workloads: a Service with its pods, a client on each node, and a singleton pod."""
 
-    def __init__(self, client: Client, namespace: str, image: str, one: str) -> None:
+    def __init__(self, client: Client, namespace: str, image: str, singleton_marker: str) -> None:
         self.nodes = [node.name for node in client.list(Node) if not node.spec.taints]
         self.namespace = namespace
         self._client = client
         self._count = 2 * len(self.nodes)
 
-        def running(script: str, **more: Any) -> list[Document]:
+        def containers(script: str, **more: Any) -> list[Document]:
             return [{"name": "c", "image": image, "command": ["sh", "-c", script], **more}]
 
-        web = running(WEB, readinessProbe={"tcpSocket": {"port": 8080}, "periodSeconds": 1})
-        visitor = running(requests.visitor("http://web/", REQUEST_S))
+        web = containers(WEB, readinessProbe={"tcpSocket": {"port": 8080}, "periodSeconds": 1})
+        visitor = containers(requests.visitor("http://web/", REQUEST_S))
         documents = [
             deployment("web", self._count, containers=web),
             service("web"),
-            stateful_set("one", 1, containers=running(f"exec sleep {one}")),
+            stateful_set("one", 1, containers=containers(f"exec sleep {singleton_marker}")),
             *(pod(f"client-{node}", node=node, containers=visitor) for node in self.nodes),
         ]
         client.apply(documents, namespace=namespace, check=True)
 
     def problem(self) -> str:
-        """Why not all of it is running and responding; empty if it is. Raises ApiError."""
-        ready = [one for one in self._client.list(Pod, self.namespace) if one.ready and not one.deleting]
+        """Return why the workloads are not all ready and reachable, or "". Raises ApiError."""
+        ready = [item for item in self._client.list(Pod, self.namespace) if item.ready and not item.deleting]
         missing = self._count + 1 + len(self.nodes) - len(ready)
         if missing > 0:
             return f"{missing} pods of {self.namespace} are not Ready"
         unserved = [node for node in self.nodes if not self._log(node, tail_lines=1).startswith("ok ")]
         return f"the Service web in {self.namespace} is not reachable from {', '.join(unserved)}" if unserved else ""
 
-    def node_of_one(self) -> str:
+    def singleton_node(self) -> str:
         return self._client.get(Pod, "one-0", self.namespace).spec.node_name
 
     def requests(self, node: str, start: float) -> requests.Requests | None:
-        """What the client on a node reports of its requests since a point in time. Raises ApiError."""
+        """Return the results of a node's client requests since `start`. Raises ApiError."""
         return requests.since(self._log(node).splitlines(), start)
 
     def _log(self, node: str, tail_lines: int | None = None) -> str:
@@ -75,12 +75,12 @@ class _Applications:
 
 
 @contextmanager
-def _applications(client: Client, image: str, one: str) -> Iterator[_Applications]:
-    """Run them in a namespace that is deleted with them."""
+def _applications(client: Client, image: str, singleton_marker: str) -> Iterator[_Applications]:
+    """Run the test workloads in a temporary namespace."""
     namespace = f"drill-{SystemEntropy().token(6)}"
     client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
     try:
-        yield _Applications(client, namespace, image, one)
+        yield _Applications(client, namespace, image, singleton_marker)
     finally:
         with suppress(ApiError):  # a cluster that does not recover is reported by the exception under way
             client.delete("namespaces", namespace)
@@ -98,12 +98,13 @@ def _problem(client: Client) -> str:
     return f"not Ready: {', '.join(unready)}" if unready else ""
 
 
-def _wait(hosts: Hosts, client: Client, applications: _Applications) -> float:
-    """Seconds until all is well, and stays so: a member that has just gone is missed a little later. Raises LabError
-    when it does not become so.
+def _wait_until_healthy(hosts: Hosts, client: Client, applications: _Applications) -> float:
+    """Wait until the cluster is healthy, and return the seconds that took. Raises LabError on timeout.
+
+    The cluster must stay healthy for STEADY_S, because a member's failure is detected with a delay.
     """
     began, limit = CLOCK.monotonic(), patience(60.0)
-    well_since: float | None = None
+    healthy_since: float | None = None
     while True:
         try:
             problem = _problem(client) or applications.problem()
@@ -111,18 +112,18 @@ def _wait(hosts: Hosts, client: Client, applications: _Applications) -> float:
             problem = error.message
         now = CLOCK.monotonic()
         if problem:
-            well_since = None
-        elif well_since is None:
-            well_since = now
-        elif now - well_since >= STEADY_S:
-            return well_since - began
+            healthy_since = None
+        elif healthy_since is None:
+            healthy_since = now
+        elif now - healthy_since >= STEADY_S:
+            return healthy_since - began
         if problem and now - began > limit:
             raise LabError(f"the cluster {hosts.name!r} is still unhealthy after {now - began:.0f} s: {problem}")
         time.sleep(POLL_S)
 
 
 def _containers(client: Client) -> dict[str, tuple[str, str]]:
-    """Pod and container -> its node and which start of it runs, of all that run. Raises ApiError."""
+    """Return the node and the container ID of each running container. Raises ApiError."""
     return {
         f"{pod.namespace}/{pod.name}/{status.name}": (pod.spec.node_name, str(status.container_id))
         for pod in client.list(Pod, "")
@@ -144,25 +145,25 @@ class _Run:
         self._interrupted = False
         self._noticed = 0.0  # monotonic; when the cluster had noticed that a node is silent
 
-    def run(self, writing: Client, image: str, progress: Progress) -> Verdict:
-        one = str(SINGLETON_SLEEP_S + int(CLOCK.now().timestamp()) % 1_000_000)
-        with _applications(self._client, image, one) as applications:
-            _wait(self._hosts, self._client, applications)
+    def run(self, write_client: Client, image: str, progress: Progress) -> Verdict:
+        singleton_marker = str(SINGLETON_SLEEP_S + int(CLOCK.now().timestamp()) % 1_000_000)
+        with _applications(self._client, image, singleton_marker) as applications:
+            _wait_until_healthy(self._hosts, self._client, applications)
             progress("the test workloads are ready: a Service with clients on every node, and a StatefulSet")
-            victim = applications.node_of_one()
+            victim = applications.singleton_node()
             leader = self._client.cluster_status().leader
             scene = Scene(self._hosts, self._client, leader, victim)
             before, began = _containers(self._client), CLOCK.monotonic()
-            with InstanceCounter(self._hosts, one) as places:
-                with Writer(writing, applications.namespace) as writer:
+            with InstanceCounter(self._hosts, singleton_marker) as instances:
+                with Writer(write_client, applications.namespace) as writer:
                     self._inject_fault(scene, progress)
                     progress("interrupted: the fault was removed" if self._interrupted else "the fault was removed")
-                    recovered = _wait(self._hosts, self._client, applications)
-                    time.sleep(SETTLED_S)  # what its end may still bring
+                    recovered = _wait_until_healthy(self._hosts, self._client, applications)
+                    time.sleep(SETTLED_S)  # observe late effects of removing the fault
                 lost = writer.lost()
             after = _containers(self._client)
-            gone = victim if self._drill.takes_node else ""
-            watched = {name: start for name, start in before.items() if name in after and start[0] != gone}
+            failed_node = victim if self._drill.takes_node else ""
+            watched = {name: start for name, start in before.items() if name in after and start[0] != failed_node}
             restarted = sorted(name for name, start in watched.items() if after[name] != start)
             return Verdict(
                 self._name,
@@ -172,8 +173,8 @@ class _Run:
                 self._interrupted,
                 (
                     verdict.writes(len(writer.acknowledged), len(lost), writer.longest_s),
-                    verdict.places(places.most),
-                    self._service(applications, began, gone),
+                    verdict.places(instances.most),
+                    self._service(applications, began, failed_node),
                     verdict.containers(len(watched), restarted),
                     verdict.recovery(recovered),
                 ),
@@ -199,18 +200,18 @@ class _Run:
         except ApiError:
             return False
 
-    def _service(self, applications: _Applications, began: float, gone: str) -> verdict.Promise:
-        """What became of the requests from all nodes but the one that was gone."""
-        noticed = self._noticed or (CLOCK.monotonic() if gone else began)
+    def _service(self, applications: _Applications, began: float, failed_node: str) -> verdict.Promise:
+        """Evaluate the requests from all nodes except the failed node."""
+        noticed = self._noticed or (CLOCK.monotonic() if failed_node else began)
         sent, failed, explained, longest = 0, 0, 0, 0.0
         for node in applications.nodes:
-            ahead = self._hosts.uptime(node) - CLOCK.monotonic()  # of the clock by which its client reports times
-            found = None if node == gone else applications.requests(node, began + ahead)
-            if found is None:
+            clock_offset = self._hosts.uptime(node) - CLOCK.monotonic()  # the client reports times as uptime
+            report = None if node == failed_node else applications.requests(node, began + clock_offset)
+            if report is None:
                 continue
-            early = sum(answer.began < noticed + ahead for answer in found.failures) if gone else 0
-            sent, failed, explained = sent + found.sent, failed + found.failed - early, explained + early
-            longest = max(longest, found.longest_s)
+            early = sum(answer.began < noticed + clock_offset for answer in report.failures) if failed_node else 0
+            sent, failed, explained = sent + report.sent, failed + report.failed - early, explained + early
+            longest = max(longest, report.longest_s)
         return verdict.service(sent, explained, failed, longest)
 
 
@@ -227,11 +228,11 @@ def run(
             f"{name} takes one node down, and this cluster has only {len(hosts.nodes)}: add a node first (in a "
             "lab: `steer lab add-host`)"
         )
-    with connect() as client, connect() as writing:
+    with connect() as client, connect() as write_client:
         try:
             problem = _problem(client)
         except ApiError as error:
             problem = error.message
         if problem:
             raise LabError(f"the cluster {hosts.name!r} must be healthy before a drill: {problem}")
-        return _Run(name, hosts, client, seconds).run(writing, image, progress)
+        return _Run(name, hosts, client, seconds).run(write_client, image, progress)

@@ -18,8 +18,9 @@ POLL_S: Final = 0.25
 
 
 class _Watcher(ABC):
-    """A thread that repeats `look` until its `with` ends, which raises what a look raised: a promise that was not
-    watched is not kept.
+    """A context manager that calls `poll` repeatedly in a thread.
+
+    An exception from `poll` is raised on exit, because a check that did not run must not pass.
     """
 
     pause_s = POLL_S
@@ -81,15 +82,15 @@ class Writer(_Watcher):
 
     def lost(self) -> list[str]:
         """Acknowledged writes that are not there. Raises ApiError."""
-        found = self._client.list("configmaps", self._namespace)
-        return sorted({*self.acknowledged} - {document["metadata"]["name"] for document in found})
+        config_maps = self._client.list("configmaps", self._namespace)
+        return sorted({*self.acknowledged} - {document["metadata"]["name"] for document in config_maps})
 
 
 class InstanceCounter(_Watcher):
     """Counts the processes with an argument that only one pod's container has.
 
     Attributes:
-        most: how many there were at once.
+        most: the highest number of simultaneous processes.
     """
 
     def __init__(self, hosts: Hosts, argument: str) -> None:

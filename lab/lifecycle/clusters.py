@@ -1,7 +1,7 @@
 """The cluster operations that are the same for every provider.
 
-Clusters are found with the providers that made them and in the configuration of `steer`: one that is only there was
-made by hand (Ansible on own machines); it is shown, and its hosts are left to their owner.
+Clusters are discovered through their providers and in the configuration of `steer`. A cluster without a provider was
+installed on the user's own machines. It is listed, but its hosts are not managed here.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ Document = dict[str, Any]
 
 STATUS_TIMEOUT_S: Final = 3.0  # until an unreachable cluster is reported as such
 ANSWER_S: Final = 15.0  # how long a reachable one may take to report its state: a busy machine is no error
-READY_S: Final = 600.0  # how long new nodes may take to be Ready; of network namespaces a second
+READY_S: Final = 600.0  # how long new nodes may take to become Ready; netns nodes need about a second
 
 
 def providers() -> dict[str, Provider]:
-    """Everything that can make clusters, by name."""
+    """Return all providers by name."""
     return {provider.name: provider for provider in (NetnsProvider(), VagrantProvider())}
 
 
@@ -43,17 +43,17 @@ def _creating_provider(name: str) -> Provider | None:
 
 def names() -> dict[str, str]:
     """Every cluster that is known here, with its provider; "" where it was made by hand."""
-    found = dict.fromkeys(configuration.read(configuration.default_path())["clusters"], "")
+    provider_names = dict.fromkeys(configuration.read(configuration.default_path())["clusters"], "")
     for provider in providers().values():
-        found |= dict.fromkeys(provider.names(), provider.name)
-    return dict(sorted(found.items()))
+        provider_names |= dict.fromkeys(provider.names(), provider.name)
+    return dict(sorted(provider_names.items()))
 
 
 def provider_of(name: str) -> Provider:
     """The provider that made a cluster. Raises LabError: none did, or there is no such cluster."""
-    maker = _creating_provider(name)
-    if maker is not None:
-        return maker
+    provider = _creating_provider(name)
+    if provider is not None:
+        return provider
     known = names()
     if name in known:
         raise LabError(
@@ -72,9 +72,9 @@ def create(name: str, provider: str, control: int, nodes: int, progress: Progres
         ConfigError: the kubeconfig cannot be read or written.
     """
     check_name(name)
-    found = names()
+    provider_names = names()
     configured = name in configuration.read(configuration.default_path())["clusters"]
-    if configured or found.get(name, provider) != provider:
+    if configured or provider_names.get(name, provider) != provider:
         raise LabError(
             f"the cluster {name} already exists: choose another name, or run `steer cluster delete {name}` first"
         )
@@ -94,12 +94,11 @@ def start(name: str, progress: Progress) -> None:
     """Resume a stopped cluster, and wait until its nodes are Ready. Raises LabError."""
     provider = provider_of(name)
     provider.start(name, progress)
-    run(_all_ready(name, _nodes(provider, name), progress))
+    run(_wait_until_ready(name, _nodes(provider, name), progress))
 
 
 def resize(name: str, nodes: int, progress: Progress, *, delete_volumes: bool = False) -> None:
-    """Give a cluster so many nodes; the ones that came last go first, each drained before. May be repeated after a
-    failure.
+    """Scale a cluster to `nodes` nodes, draining and removing the newest first. It can be repeated after a failure.
 
     Raises:
         LabError: a node to remove has volumes and `delete_volumes` is not set, or the cluster cannot be
@@ -107,22 +106,22 @@ def resize(name: str, nodes: int, progress: Progress, *, delete_volumes: bool = 
     """
     provider = provider_of(name)
     if provider.is_stopped(name):
-        raise LabError(_stopped(name))
-    present = _nodes(provider, name)
-    if len(present) < nodes:
-        provider.add_nodes(name, nodes - len(present), progress)
-    if present[nodes:] and not delete_volumes:
-        run(_check_no_volumes(name, present[nodes:], progress))
-    for node in reversed(present[nodes:]):
-        run(_emptied(name, node))
+        raise LabError(_stopped_message(name))
+    current_nodes = _nodes(provider, name)
+    if len(current_nodes) < nodes:
+        provider.add_nodes(name, nodes - len(current_nodes), progress)
+    if current_nodes[nodes:] and not delete_volumes:
+        run(_check_no_volumes(name, current_nodes[nodes:], progress))
+    for node in reversed(current_nodes[nodes:]):
+        run(_drain(name, node))
         if not delete_volumes:  # the node may have got a volume before it was cordoned
             run(_check_no_volumes(name, [node], progress))
         provider.remove_node(name, node, progress)
-        run(_forgotten(name, node))
-    run(_all_ready(name, _nodes(provider, name), progress))
+        run(_delete_node(name, node))
+    run(_wait_until_ready(name, _nodes(provider, name), progress))
 
 
-def _stopped(name: str) -> str:
+def _stopped_message(name: str) -> str:
     return f"the cluster is stopped; `steer cluster start {name}` resumes it with its data"
 
 
@@ -142,21 +141,21 @@ async def _check_no_volumes(name: str, nodes: list[str], progress: Progress) -> 
         raise LabError("\n".join(refusals))
 
 
-async def _emptied(name: str, node: str) -> None:
+async def _drain(name: str, node: str) -> None:
     async with AsyncClient.connect(name) as client:
         try:
             await drain_node(client, node)
         except ApiError as error:
-            if error.reason != "NotFound":  # it never joined, or went in an earlier try
+            if error.reason != "NotFound":  # the node never joined, or an earlier attempt removed it
                 raise
 
 
-async def _forgotten(name: str, node: str) -> None:
+async def _delete_node(name: str, node: str) -> None:
     async with AsyncClient.connect(name) as client:
         await resizing.delete_node(node, client)
 
 
-async def _all_ready(name: str, nodes: list[str], progress: Progress) -> None:
+async def _wait_until_ready(name: str, nodes: list[str], progress: Progress) -> None:
     try:
         async with asyncio.timeout(READY_S), AsyncClient.connect(name) as client:
             ready = {node.name for node in (await client.list(Node)).items if node.ready}
@@ -168,18 +167,17 @@ async def _all_ready(name: str, nodes: list[str], progress: Progress) -> None:
 
 
 def delete(name: str, progress: Progress) -> None:
-    """End a cluster, and forget it in the configurations. Raises LabError."""
+    """Delete a cluster and its configuration entries. Raises LabError."""
     provider_of(name).delete(name, progress)
     path = kubeconfig.default_path()
-    present = kubeconfig.read(path)
-    if any(entry.get("name") == name for entry in present.get("clusters") or ()):
+    document = kubeconfig.read(path)
+    if any(entry.get("name") == name for entry in document.get("clusters") or ()):
         current = configuration.read(configuration.default_path()).get("current") or ""  # so that kubectl follows steer
-        kubeconfig.write(path, kubeconfig.without(present, name, successor=current))
+        kubeconfig.write(path, kubeconfig.without(document, name, successor=current))
 
 
 async def described(name: str, provider: str, *, hosts: bool) -> Document:
-    """A cluster as it is now, in the words of cloud providers where they have some; `hosts` are included only when
-    asked for.
+    """Describe a cluster, using the cloud providers' field names. Its hosts are included only if `hosts` is set.
 
     `status` is RUNNING, DEGRADED (a member or node is unavailable), STOPPED or ERROR (the API does not answer).
     `statusMessage` says more.
@@ -198,16 +196,16 @@ async def described(name: str, provider: str, *, hosts: bool) -> Document:
         document["endpoint"] = kubeconfig.server_of(entry)
         transport = GrpcTransport.from_config(entry, patience_s=STATUS_TIMEOUT_S)
         async with asyncio.timeout(ANSWER_S), AsyncClient(transport) as client:
-            answer = await client.cluster_status(timeout=ANSWER_S)
-            members = list(answer.members)
+            status = await client.cluster_status(timeout=ANSWER_S)
+            members = list(status.members)
             nodes = list((await client.list(Node)).items)
-        document["version"] = answer.kubernetes_version
-        away = [member.name for member in members if not member.reachable] + [
+        document["version"] = status.kubernetes_version
+        unavailable = [member.name for member in members if not member.reachable] + [
             node.name for node in nodes if not node.ready
         ]
-        document["status"] = "DEGRADED" if away else "RUNNING"
-        if away:
-            document["statusMessage"] = f"missing or not Ready: {', '.join(away)}"
+        document["status"] = "DEGRADED" if unavailable else "RUNNING"
+        if unavailable:
+            document["statusMessage"] = f"missing or not Ready: {', '.join(unavailable)}"
     except TimeoutError:
         document["statusMessage"] = f"the API did not respond within {ANSWER_S:g} s"
     except ApiError as error:
@@ -215,7 +213,7 @@ async def described(name: str, provider: str, *, hosts: bool) -> Document:
     except configuration.ConfigError as error:
         document["statusMessage"] = f"only partly created, or created by another user: {error}"
     if document["status"] == "ERROR" and provider and await asyncio.to_thread(providers()[provider].is_stopped, name):
-        document |= {"status": "STOPPED", "statusMessage": _stopped(name)}
+        document |= {"status": "STOPPED", "statusMessage": _stopped_message(name)}
     document["currentNodeCount"] = len(nodes)
     if hosts:
         document["hosts"] = _hosts(states, members, nodes)
@@ -223,14 +221,14 @@ async def described(name: str, provider: str, *, hosts: bool) -> Document:
 
 
 def access(name: str, provider: str) -> configuration.ClusterConfig:
-    """How to reach a cluster: as configured, else as its provider knows. Raises ConfigError."""
+    """Return a cluster's connection settings, from the configuration or else its provider. Raises ConfigError."""
     known = name in configuration.read(configuration.default_path())["clusters"]
-    found = providers()[provider].access(name) if provider and not known else None
-    return found or configuration.load(cluster=name)
+    provider_config = providers()[provider].access(name) if provider and not known else None
+    return provider_config or configuration.load(cluster=name)
 
 
 def _hosts(states: dict[str, str], members: list[pb.Member], nodes: list[Node]) -> list[Document]:
-    """What the provider says of its machines, beside what the cluster says of the members and nodes on them."""
+    """Combine the provider's machine states with the status of the members and nodes."""
     known = {
         member.name: (
             pb.Member.Role.Name(member.role).lower(),
@@ -240,8 +238,8 @@ def _hosts(states: dict[str, str], members: list[pb.Member], nodes: list[Node]) 
         for member in members
     }
     known |= {node.name: ("node", node.internal_ip, node.ready) for node in nodes}
-    found = []
+    hosts = []
     for name in dict.fromkeys((*states, *known)):
         role, address, ready = known.get(name, ("", "", False))
-        found.append({"name": name, "role": role, "address": address, "state": states.get(name, ""), "ready": ready})
-    return found
+        hosts.append({"name": name, "role": role, "address": address, "state": states.get(name, ""), "ready": ready})
+    return hosts

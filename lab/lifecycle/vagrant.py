@@ -5,11 +5,11 @@ A cluster has a Vagrant environment of its own, beside the copy of its credentia
 
     ~/.steersman/clusters/NAME/vagrant/Vagrantfile   loads the project's; `vagrant ssh node-1` works here
                                       /lab.yaml      its settings: name, sizes, network
-                                      /.vagrant/     which machines there are
-                                      /log           what Vagrant and Ansible said
+                                      /.vagrant/     Vagrant's state
+                                      /log           the output of Vagrant and Ansible
 
-`vagrant up` makes the machines that are missing and provisions them; it may be repeated, so a cluster that was made in
-part is finished by the same command again. Each cluster gets a network that no other one has.
+`vagrant up` creates and provisions the missing machines, so repeating the command completes a partly created cluster.
+Each cluster has its own network.
 """
 
 from __future__ import annotations
@@ -68,16 +68,16 @@ class VagrantProvider:
 
     def create(self, name: str, control: int, nodes: int, progress: Progress) -> None:
         _check_machine()
-        wanted = {"cluster": name, "control": control, "nodes": nodes}
-        if name in self.names():  # but not in the configuration: it was made in part
-            present = self._settings(name)
-            if any(present.get(key) != value for key, value in wanted.items()):
+        requested = {"cluster": name, "control": control, "nodes": nodes}
+        if name in self.names():  # it was only partly created
+            existing = self._settings(name)
+            if any(existing.get(key) != value for key, value in requested.items()):
                 raise LabError(
-                    f"{name} was partly created with {present.get('control')} members and {present.get('nodes')} "
+                    f"{name} was partly created with {existing.get('control')} members and {existing.get('nodes')} "
                     f"nodes: repeat the command with the same numbers, or run `steer cluster delete {name}`"
                 )
         else:
-            self._begin(name, wanted)
+            self._create_environment(name, requested)
         try:
             self._up(name, progress)
         except (KeyboardInterrupt, LabError) as error:
@@ -87,24 +87,24 @@ class VagrantProvider:
             ) from None
         secrets = self.root / name
         try:
-            made = configuration.load(secrets / "config.yaml", name)
+            config = configuration.load(secrets / "config.yaml", name)
         except configuration.ConfigError as error:
             raise LabError(f"Vagrant did not write the cluster's configuration: {error}") from None
-        configuration.save(made)
+        configuration.save(config)
 
-    def _begin(self, name: str, wanted: Mapping[str, Any]) -> None:
+    def _create_environment(self, name: str, requested: Mapping[str, Any]) -> None:
         taken = {self._settings(other).get("network") for other in self.names()}
         free = [network for network in NETWORKS if network not in taken]
         if not free:
             raise LabError(f"at most {len(NETWORKS)} Vagrant clusters can exist at once: delete one first")
-        given = _read(PROJECT / "lab.yaml") if (PROJECT / "lab.yaml").exists() else {}
+        defaults = _read(PROJECT / "lab.yaml") if (PROJECT / "lab.yaml").exists() else {}
         directory = self._directory(name)
         directory.mkdir(parents=True, mode=0o700)
         (directory / "Vagrantfile").write_text(VAGRANTFILE.format(project=str(PROJECT / "Vagrantfile")))
-        self._write(name, {**given, "network": free[0], **wanted})
+        self._write(name, {**defaults, "network": free[0], **requested})
 
     def access(self, name: str) -> configuration.ClusterConfig | None:  # noqa: ARG002
-        """Nothing: the credentials are beside the configuration of the user who made it."""
+        """Return None: the credentials are in the configuration of the user who created the cluster."""
         return None
 
     def hosts(self, name: str) -> dict[str, str]:
@@ -161,11 +161,11 @@ class VagrantProvider:
         write_atomically(file, yaml.safe_dump(dict(settings), sort_keys=False))
 
     def _up(self, name: str, progress: Progress, *, playbook: str = "") -> None:
-        """Make what is missing, and provision by a playbook, "" for the one of its settings.
+        """Create the missing machines, and provision them with `playbook` (default: the one in the settings).
 
         When interrupted, this waits until Vagrant has cleaned up: machines that it still works on could not be deleted.
         """
-        # Provisioned also where Vagrant thinks that it was: it notes that before Ansible has succeeded.
+        # Always provision, because Vagrant marks a machine as provisioned before Ansible has succeeded.
         command = ["vagrant", "up", "--provision"]
         environment = self._environment() | ({"STEERSMAN_PLAYBOOK": playbook} if playbook else {})
         with (
@@ -206,7 +206,7 @@ class VagrantProvider:
 
     def _run(self, name: str, work: Callable[[Vagrant], Any]) -> Any:
         """Let Vagrant work in the cluster's environment. Raises LabError."""
-        import vagrant  # noqa: PLC0415 - it complains already when it is imported where there is no Vagrant
+        import vagrant  # noqa: PLC0415 - the import prints a warning if Vagrant is not installed
 
         into_log = vagrant.make_file_cm(str(self._log(name)))
         tool = vagrant.Vagrant(str(self._directory(name)), env=self._environment(), out_cm=into_log, err_cm=into_log)
@@ -218,18 +218,18 @@ class VagrantProvider:
     def _failure(self, name: str, verb: str, code: int) -> LabError:
         log = self._log(name)
         lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
-        words = "\n  ".join(lines[-LOG_TAIL_LINES:])
-        return LabError(f"`vagrant {verb}` failed with exit code {code} (log: {log}):\n  {words}")
+        log_tail = "\n  ".join(lines[-LOG_TAIL_LINES:])
+        return LabError(f"`vagrant {verb}` failed with exit code {code} (log: {log}):\n  {log_tail}")
 
 
 def _read(path: Path) -> dict[str, Any]:
     try:
-        found = goyaml.load(read_text(path)) or {}
+        settings = goyaml.load(read_text(path)) or {}
     except (OSError, ValueError) as error:
         raise LabError(f"cannot read {path}: {error}") from None
-    if not isinstance(found, dict):
+    if not isinstance(settings, dict):
         raise LabError(f"{path} must be a mapping of settings")
-    return found
+    return settings
 
 
 def _check_machine() -> None:
