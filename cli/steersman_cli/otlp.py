@@ -10,11 +10,11 @@ from steersman.traces import Span, Trace
 
 
 def export(found: Trace, now: dt.datetime) -> int:
-    """Send a trace; return the number of its spans. What has not ended ends `now`.
+    """Export a trace, and return the number of spans. Unfinished spans end at `now`.
 
     Raises:
-        ValueError: the library is not installed.
-        OSError: the endpoint did not take it.
+        ValueError: OpenTelemetry is not installed.
+        OSError: the endpoint did not accept the trace.
     """
     try:
         from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter  # noqa: PLC0415 - optional
@@ -26,11 +26,11 @@ def export(found: Trace, now: dt.datetime) -> int:
         raise ValueError(
             "exporting traces needs OpenTelemetry: pip install opentelemetry-sdk opentelemetry-exporter-otlp-proto-http"
         ) from error
-    made = InMemorySpanExporter()
+    recorder = InMemorySpanExporter()
     provider = TracerProvider(resource=Resource.create({"service.name": "steersman"}))
-    provider.add_span_processor(SimpleSpanProcessor(made))
+    provider.add_span_processor(SimpleSpanProcessor(recorder))
     _record(provider.get_tracer("steersman"), found.span, None, now)
-    spans = made.get_finished_spans()
+    spans = recorder.get_finished_spans()
     exporter = OTLPSpanExporter()
     try:
         if exporter.export(spans) is not SpanExportResult.SUCCESS:
@@ -41,13 +41,13 @@ def export(found: Trace, now: dt.datetime) -> int:
 
 
 def _record(tracer: Any, span: Span, parent: Any, now: dt.datetime) -> None:
-    """Make OpenTelemetry's spans of a span and those inside it."""
+    """Record a span and its children as OpenTelemetry spans."""
     from opentelemetry import trace  # noqa: PLC0415 - optional
 
     attributes = {"steersman.kind": span.kind, "steersman.object": span.object, "steersman.revision": span.revision}
-    begun = nanoseconds(dt.datetime.fromisoformat(span.start))
+    start_ns = nanoseconds(dt.datetime.fromisoformat(span.start))
     context = trace.set_span_in_context(parent) if parent is not None else None
-    recorded = tracer.start_span(span.name, context=context, start_time=begun, attributes=attributes)
-    for one in span.spans:
-        _record(tracer, one, recorded, now)
+    recorded = tracer.start_span(span.name, context=context, start_time=start_ns, attributes=attributes)
+    for child in span.spans:
+        _record(tracer, child, recorded, now)
     recorded.end(end_time=nanoseconds(dt.datetime.fromisoformat(span.end) if span.end else now))

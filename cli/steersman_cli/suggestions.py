@@ -1,6 +1,6 @@
 """Suggests the cluster's kinds, names, namespaces and containers when a shell asks for completions.
 
-Click completes commands and options. What a command's argument names is read from its usage line, such as
+Click completes commands and options. The meaning of an argument is inferred from its usage line, such as
 `TYPE NAME…` or `POD | TYPE/NAME`, so a new command needs no code here.
 """
 
@@ -26,7 +26,7 @@ from steersman_cli.framework.arguments import GLOBAL
 from steersman_cli.framework.session import Session, default_kubeconfig, namespace_for, targets
 
 TIMEOUT_S: Final = 3.0  # after which the shell gets no suggestions instead of hanging
-MOST_NAMES: Final = 5000
+MAX_NAMES: Final = 5000
 KINDS: Final = {"POD": "pods", "NODE": "nodes", "nodes": "nodes", "service": "services", "SERVICEACCOUNT": "sa"}
 OPTION_KINDS: Final = {"-n": "namespaces", "--namespace": "namespaces", "--node": "nodes"}
 
@@ -53,10 +53,10 @@ def _parse(root: click.Command, words: Iterable[str]) -> _Line:
         if line.open_option:
             line.options[line.open_option], line.open_option = word, ""
         elif word.startswith("-"):
-            options = (one for one in line.command.params if isinstance(one, click.Option))
+            options = (option for option in line.command.params if isinstance(option, click.Option))
             if equals:
                 line.options[name] = value
-            elif word in GLOBAL or any(word in one.opts and not one.is_flag for one in options):
+            elif word in GLOBAL or any(word in option.opts and not option.is_flag for option in options):
                 line.open_option = word
         elif isinstance(line.command, click.Group) and (command := line.command.get_command(context, word)):
             line.command = command
@@ -79,45 +79,48 @@ def _session(options: dict[str, str]) -> Session:
 
 async def _names(session: Session, client: AsyncClient, kind: str) -> list[str]:
     (target,) = await targets(session, client, [kind])
-    found = await client.list(target.key, namespace_for(target.info, session), limit=MOST_NAMES, stale_ok=True)
-    return [document["metadata"]["name"] for document in found.items]
+    listing = await client.list(target.key, namespace_for(target.info, session), limit=MAX_NAMES, stale_ok=True)
+    return [document["metadata"]["name"] for document in listing.items]
 
 
 async def _containers(session: Session, client: AsyncClient, words: list[str]) -> list[str]:
     """The containers of the pod or workload that the first word names."""
     pod = (await pods_of(session, client, *await pod_target(session, client, [words[0].partition(":")[0]])))[0]
-    return [one.name for one in (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)]
+    return [
+        container.name
+        for container in (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
+    ]
 
 
 async def _suggest(session: Session, client: AsyncClient, line: _Line, usage: list[str], typed: str) -> list[str]:
     """`usage` has the words of the arguments' usage line."""
-    given = line.arguments
+    arguments = line.arguments
     if line.open_option in OPTION_KINDS:
         return await _names(session, client, OPTION_KINDS[line.open_option])
     if line.open_option == "--from":
         return [f"pod/{name}" for name in await _names(session, client, "pods")]
     if line.open_option:
-        return await _containers(session, client, given) if given else []
+        return await _containers(session, client, arguments) if arguments else []
     if "/" in typed and (usage[0] == "POD" or "TYPE" in usage):
         kind = typed.partition("/")[0]
         return [f"{kind}/{name}" for name in await _names(session, client, kind)]
-    if usage[0] == "POD" and given:
-        return await _containers(session, client, given) if "CONTAINER" in usage else []
-    if usage[0].islower() and not given:  # a literal word, as in `taint nodes NAME`
+    if usage[0] == "POD" and arguments:
+        return await _containers(session, client, arguments) if "CONTAINER" in usage else []
+    if usage[0].islower() and not arguments:  # a literal word, as in `taint nodes NAME`
         return [usage[0]]
     if usage[0] in KINDS:
-        return [name for name in await _names(session, client, KINDS[usage[0]]) if name not in given]
-    if not given:
+        return [name for name in await _names(session, client, KINDS[usage[0]]) if name not in arguments]
+    if not arguments:
         before, comma, _ = typed.rpartition(",")
         return sorted({f"{before}{comma}{info.plural}" for info in await session.kinds(client)})
-    if "/" in given[0] or "NAME" not in usage:
+    if "/" in arguments[0] or "NAME" not in usage:
         return []
-    return [name for name in await _names(session, client, given[0]) if name not in given[1:]]
+    return [name for name in await _names(session, client, arguments[0]) if name not in arguments[1:]]
 
 
 def _from_cluster(line: _Line, typed: str) -> list[str] | None:
     """The suggestions for a word that names something in the cluster; None for any other word."""
-    argument = next((one for one in line.command.params if isinstance(one, click.Argument)), None)
+    argument = next((param for param in line.command.params if isinstance(param, click.Argument)), None)
     usage = re.findall(r"[A-Za-z]+", argument.metavar or "") if argument is not None else []
     if line.open_option:
         names_client = (line.command.name, line.open_option) == ("why", "--from")

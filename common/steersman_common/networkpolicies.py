@@ -1,10 +1,11 @@
 """Evaluates NetworkPolicies: which pods they select, and which policy allows or denies a connection. Pure.
 
-A pod that no policy of a direction selects takes, or makes, every connection of that direction. Once one selects it,
-only those go through that a rule of any of them allows. A connection between two pods needs both: egress of the one,
-ingress of the other.
+If no policy selects a pod for a direction, all its connections in that direction are allowed. Otherwise a rule of one of
+the selecting policies must allow the connection. A connection between two pods must pass both the source's egress
+policies and the destination's ingress policies.
 
-The control plane asks this model what nodes must know, nodes make their rules of it, and people may ask it why.
+The control plane uses this model to decide what to send to nodes, and to explain decisions. Nodes build their firewall
+rules from it.
 Source: the NetworkPolicy API's own documentation (networking.k8s.io/v1).
 """
 
@@ -25,19 +26,19 @@ DIRECTIONS: Final = (EGRESS, INGRESS)  # in the order in which a packet meets th
 LAST_PORT: Final = 65535
 
 Labels = Mapping[str, str]
-NamespaceLabels = Callable[[str], Labels]  # of a namespace, by its name
+NamespaceLabels = Callable[[str], Labels]  # returns the labels of the named namespace
 
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Pods that one term names: those of one namespace, or of all that `namespaces` selects."""
+    """The pods that match a selector, in one `namespace` or in all namespaces that match `namespaces`."""
 
     pods: Selector
     namespace: str = ""
     namespaces: Selector = EVERYTHING
 
     def holds(self, namespace: str, labels: Labels, labels_of: NamespaceLabels) -> bool:
-        """Whether a pod with these labels, in this namespace, is one of them."""
+        """Whether a pod with this namespace and these labels belongs to the group."""
         if self.namespace:
             return namespace == self.namespace and self.pods.matches(labels)
         return self.pods.matches(labels) and (not self.namespaces or self.namespaces.matches(labels_of(namespace)))
@@ -49,18 +50,18 @@ EVERYBODY: Final = Group(EVERYTHING)
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """Addresses of a range, but for some ranges in it."""
+    """An ipBlock: a CIDR range without the `excepted` ranges."""
 
     cidr: str
     excepted: tuple[str, ...] = ()
 
     def holds(self, address: str) -> bool:
-        return _within(address, self.cidr) and not any(_within(address, one) for one in self.excepted)
+        return _within(address, self.cidr) and not any(_within(address, cidr) for cidr in self.excepted)
 
 
 @dataclass(frozen=True, slots=True)
 class Ports:
-    """Ports of one protocol: a range of numbers, or those that pods call by a name."""
+    """A port range or a named port of one protocol."""
 
     protocol: str
     first: int = 0
@@ -70,7 +71,7 @@ class Ports:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """Whom to let through: any of the peers, at any of the ports. `peers` None is everybody, `ports` None every port."""
+    """Allows any of `peers` on any of `ports`. None means all peers, or all ports."""
 
     peers: tuple[Group | Block, ...] | None = None
     ports: tuple[Ports, ...] | None = None
@@ -86,37 +87,37 @@ class ParsedNetworkPolicy:
 
     @property
     def groups(self) -> frozenset[Group]:
-        """The pods whose addresses one must know to apply it."""
+        """The groups of pods whose addresses a node needs to enforce the policy."""
         peers = [peer for rules in self.rules.values() for rule in rules for peer in rule.peers or ()]
         for rule in self.rules.get(EGRESS, ()):
             to_any_pod = rule.peers is None or any(isinstance(peer, Block) for peer in rule.peers)
             if to_any_pod and any(port.name for port in rule.ports or ()):
-                peers.append(EVERYBODY)  # each pod says itself which number a name stands for
+                peers.append(EVERYBODY)  # each destination pod maps the port name to its own number
         return frozenset(peer for peer in peers if isinstance(peer, Group))
 
     @property
     def names_ports(self) -> bool:
-        """Whether it has ports that pods call by a name."""
+        """Whether the policy uses named ports."""
         return any(port.name for rules in self.rules.values() for rule in rules for port in rule.ports or ())
 
 
 def read(policy: NetworkPolicy) -> ParsedNetworkPolicy:
     """Parse a NetworkPolicy. Raises ValueError if it is invalid."""
     spec, namespace = policy.spec, policy.namespace
-    # Without types it is about ingress, and about egress if there are rules for it.
+    # Without policyTypes, a policy covers ingress, and also egress if it has egress rules.
     types = spec.policy_types or ((INGRESS, EGRESS) if spec.egress else (INGRESS,))
     rules: dict[str, tuple[Rule, ...]] = {}
     if INGRESS in types:
-        rules[INGRESS] = tuple(_rule(one.from_, one.ports, namespace) for one in spec.ingress)
+        rules[INGRESS] = tuple(_rule(rule.from_, rule.ports, namespace) for rule in spec.ingress)
     if EGRESS in types:
-        rules[EGRESS] = tuple(_rule(one.to, one.ports, namespace) for one in spec.egress)
+        rules[EGRESS] = tuple(_rule(rule.to, rule.ports, namespace) for rule in spec.egress)
     return ParsedNetworkPolicy(policy.key, Group(from_label_selector(spec.pod_selector), namespace), rules)
 
 
 def _rule(peers: Iterable[NetworkPolicyPeer], ports: Iterable[NetworkPolicyPort], namespace: str) -> Rule:
     return Rule(
-        tuple(_peer(one, namespace) for one in peers) or None,
-        tuple(_ports(one) for one in ports) or None,
+        tuple(_peer(peer, namespace) for peer in peers) or None,
+        tuple(_ports(port) for port in ports) or None,
     )
 
 
@@ -147,7 +148,7 @@ def _ports(port: NetworkPolicyPort) -> Ports:
 
 @dataclass(frozen=True, slots=True)
 class Party:
-    """One end of a connection. A non-pod has only an address. `ports` are named ones: (protocol, name) -> numbers."""
+    """One end of a connection. If it is not a pod, only `address` is set. `ports` maps (protocol, name) to numbers."""
 
     address: str
     pod: str = ""
@@ -161,10 +162,9 @@ class Decision:
     """Whether a connection is allowed, and by which policy.
 
     Attributes:
-    allowed: whether the connection is allowed.
-    direction: in which it was decided; "" when no policy applies.
-    policy: the one whose rule lets it through, or one that selects the pod and does not allow it; "namespace/name".
-    rule: the number of that rule, counted from 0.
+        direction: the direction that decided, or "" if no policy applies.
+        policy: "namespace/name" of the policy that allows the connection, or of a policy that isolates the pod.
+        rule: the index of the rule that allows the connection.
     """
 
     allowed: bool
@@ -188,17 +188,17 @@ def decide(
     port: int,
     labels_of: NamespaceLabels,
 ) -> Decision:
-    """Whether a connection is allowed, and by which policy: the one that forbids it, else the last that allows it."""
+    """Decide whether a connection is allowed. The result names the denying policy, or else the last allowing policy."""
     decision = Decision(True)
     for direction in DIRECTIONS:
         subject, other = (source, destination) if direction == EGRESS else (destination, source)
         if not subject.pod:
             continue
-        found = evaluate(policies, direction, subject, other, (protocol, port, destination), labels_of)
-        if not found.allowed:
-            return found
-        if found.direction:
-            decision = found
+        verdict = evaluate(policies, direction, subject, other, (protocol, port, destination), labels_of)
+        if not verdict.allowed:
+            return verdict
+        if verdict.direction:
+            decision = verdict
     return decision
 
 
@@ -210,8 +210,8 @@ def evaluate(
     at: tuple[str, int, Party],
     labels_of: NamespaceLabels,
 ) -> Decision:
-    """What the policies say of one end's part in a connection, `at` being protocol, port and destination."""
-    keeper = ""
+    """Evaluate the policies of one end of a connection. `at` is (protocol, port, destination)."""
+    isolating_policy = ""
     for policy in policies:
         rules = policy.rules.get(direction)
         if rules is None or not policy.subjects.holds(subject.namespace, subject.labels, labels_of):
@@ -219,8 +219,8 @@ def evaluate(
         for number, rule in enumerate(rules):
             if _matches_peer(rule, other, labels_of) and opens(rule, *at):
                 return Decision(True, direction, policy.key, number)
-        keeper = keeper or policy.key
-    return Decision(False, direction, keeper) if keeper else Decision(True)
+        isolating_policy = isolating_policy or policy.key
+    return Decision(False, direction, isolating_policy) if isolating_policy else Decision(True)
 
 
 judge = deprecation.renamed("judge", evaluate)
@@ -242,9 +242,13 @@ def opens(rule: Rule, protocol: str, port: int, destination: Party) -> bool:
     if rule.ports is None:
         return True
     return any(
-        one.protocol == protocol
-        and (port in destination.ports.get((protocol, one.name), ()) if one.name else one.first <= port <= one.last)
-        for one in rule.ports
+        ports.protocol == protocol
+        and (
+            port in destination.ports.get((protocol, ports.name), ())
+            if ports.name
+            else ports.first <= port <= ports.last
+        )
+        for ports in rule.ports
     )
 
 

@@ -4,12 +4,13 @@ Layout, integers little-endian: magic, then frames of kind (1 byte), length u32,
 
     "STEERSNAPSHOT" and a newline | H SnapshotHeader | C chunk | C chunk | … | T SnapshotTrailer
 
-Header and trailer are the protobuf messages of `cluster.proto`; the chunks are the store's own: a kind, a checksum and
-records in MessagePack, each record a key's value at a revision. So there are three checks: a checksum per chunk as it
-was made, one per frame, and SHA-256 over all; and the counts of chunks, records, keys and the newest revision must be
-those that were announced.
+The header and trailer are protobuf messages from `cluster.proto`. Chunks are in the store's format: a kind, a checksum
+and MessagePack records. Each record is a key's value at a revision.
 
-A file under its own name is whole and durable: it is written as NAME.partial, synced, and renamed.
+Verification checks the store's checksum of each chunk, the checksum of each frame, and a SHA-256 of all chunks. The
+counts of chunks, records and keys, and the newest revision, must also match the header and trailer.
+
+A snapshot is written to a temporary file, synced and renamed, so a file with the final name is complete and durable.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ from steersman.v1 import cluster_pb2 as pb
 
 FORMAT: Final = 1  # raise it when the meaning of the bytes changes, and keep reading the older ones
 MAGIC: Final = b"STEERSNAPSHOT\n"
-# The mark on the first page of a bbolt file, which etcd's snapshots are, and its offset.
+# The magic number of bbolt, which is etcd's snapshot format, and its offset.
 ETCD_MARK, ETCD_MARK_AT = ((0xED0CDAED).to_bytes(4, "little"), 16)
 FRAME: Final = struct.Struct("<cII")
 HEADER, CHUNK, TRAILER = b"H", b"C", b"T"
-# A chunk holds 256 KiB of records, and one record at least: the largest object fits many times.
+# A chunk holds 256 KiB of records, or one larger record. This limit is many times the largest object.
 MAX_FRAME_BYTES: Final = 64 << 20
 
 
@@ -51,20 +52,20 @@ class Report:
     bytes: int
     records: int
     keys: int
-    sealed: int  # of the keys, those whose values are encrypted
+    sealed: int  # the number of keys with encrypted values
     sha256: str
 
 
 async def save(
     parts: AsyncIterable[pb.SnapshotPart], path: Path, progress: Callable[[int], None] = lambda _: None
 ) -> pb.SnapshotHeader:
-    """Write the parts that `SaveSnapshot` gives to a new file; `progress` is called with the bytes so far.
+    """Write the stream of `SaveSnapshot` to a new file. `progress` is called with the number of bytes so far.
 
     Raises:
-        SnapshotFileError: the stream ended early, or what arrived is not what was sent.
+        SnapshotFileError: the stream ended early or is corrupt.
         OSError: the file exists, or cannot be written.
     """
-    if path.exists():  # noqa: ASYNC240 - a look at one name
+    if path.exists():  # noqa: ASYNC240 - a single stat call
         raise FileExistsError(f"{path} already exists: choose another name")
     with open_atomically(path, 0o600, durable=True) as file:
         return await _write(parts, file, progress)
@@ -80,13 +81,13 @@ async def _write(
         match part.WhichOneof("part"):
             case "header" if header is None:
                 header = part.header
-                _put(file, HEADER, header.SerializeToString())
+                _write_frame(file, HEADER, header.SerializeToString())
             case "chunk" if header is not None:
                 chunk = part.chunk
                 if chunk.number != count or zlib.crc32(chunk.data) != chunk.crc32:
                     raise SnapshotFileError(f"chunk {count} arrived corrupt or out of order: save the snapshot again")
                 digest.update(chunk.data)
-                _put(file, CHUNK, chunk.data)
+                _write_frame(file, CHUNK, chunk.data)
                 count, total = count + 1, total + len(chunk.data)
                 progress(total)
             case "trailer" if header is not None:
@@ -94,7 +95,7 @@ async def _write(
                     raise SnapshotFileError(
                         "the received snapshot does not match its checksum: save the snapshot again"
                     )
-                _put(file, TRAILER, part.trailer.SerializeToString())
+                _write_frame(file, TRAILER, part.trailer.SerializeToString())
                 return header
             case _:
                 raise SnapshotFileError(
@@ -103,29 +104,29 @@ async def _write(
     raise SnapshotFileError("the snapshot stream ended early: save the snapshot again")
 
 
-def _put(file: BinaryIO, kind: bytes, payload: bytes) -> None:
+def _write_frame(file: BinaryIO, kind: bytes, payload: bytes) -> None:
     file.write(FRAME.pack(kind, len(payload), zlib.crc32(payload)) + payload)
 
 
 def read(path: Path) -> tuple[pb.SnapshotHeader, Iterator[bytes]]:
-    """Read a file's header at once, and its chunks as they are consumed; trust none before all have been read.
+    """Return a snapshot's header and a lazy iterator of its chunks. Do not trust any chunk until the iterator ends.
 
     Raises:
-        SnapshotFileError: now or while the chunks are taken.
+        SnapshotFileError: the file is invalid. The iterator can also raise this.
         OSError: the file cannot be read.
     """
     file = path.open("rb")
     try:
-        begin = file.read(ETCD_MARK_AT + len(ETCD_MARK))
-        if begin.endswith(ETCD_MARK) and len(begin) == ETCD_MARK_AT + len(ETCD_MARK):
+        prefix = file.read(ETCD_MARK_AT + len(ETCD_MARK))
+        if prefix.endswith(ETCD_MARK) and len(prefix) == ETCD_MARK_AT + len(ETCD_MARK):
             raise SnapshotFileError(
                 f"{path} is an etcd snapshot: verify it with `etcdctl snapshot status {path}`, and restore it with "
                 "`etcdctl snapshot restore`"
             )
-        if not begin.startswith(MAGIC):
+        if not prefix.startswith(MAGIC):
             raise SnapshotFileError(f"{path} is not a snapshot: its file signature is wrong")
         file.seek(len(MAGIC))
-        kind, payload = _frame(path, file)
+        kind, payload = _read_frame(path, file)
         if kind != HEADER:
             raise _damaged(path, file, "its header is missing")
         header = _message(path, file, pb.SnapshotHeader(), payload)
@@ -143,7 +144,7 @@ def _chunks(path: Path, file: BinaryIO) -> Iterator[bytes]:
     digest, count, total = sha256(), 0, 0
     with file:
         while True:
-            kind, payload = _frame(path, file)
+            kind, payload = _read_frame(path, file)
             if kind == TRAILER:
                 break
             if kind != CHUNK:
@@ -151,8 +152,8 @@ def _chunks(path: Path, file: BinaryIO) -> Iterator[bytes]:
             digest.update(payload)
             count, total = count + 1, total + len(payload)
             yield payload
-        found = pb.SnapshotTrailer(chunks=count, bytes=total, sha256=digest.digest())
-        if _message(path, file, pb.SnapshotTrailer(), payload) != found:
+        actual = pb.SnapshotTrailer(chunks=count, bytes=total, sha256=digest.digest())
+        if _message(path, file, pb.SnapshotTrailer(), payload) != actual:
             raise _damaged(path, file, "its chunks do not match the checksum in its trailer")
         if file.read(1):
             raise _damaged(path, file, "it has extra data after its trailer")
@@ -166,7 +167,7 @@ def verify(path: Path) -> Report:
     """
     header, chunks = read(path)
     digest, count, total, records, newest = sha256(), 0, 0, 0, 0
-    living: dict[str, bool] = {}  # key -> whether its newest value is encrypted
+    live_keys: dict[str, bool] = {}  # key -> whether its newest value is encrypted
     for data in chunks:
         digest.update(data)
         count, total = count + 1, total + len(data)
@@ -184,25 +185,25 @@ def verify(path: Path) -> Report:
             records += 1
             newest = max(newest, revision)
             if deleted:
-                living.pop(key, None)
+                live_keys.pop(key, None)
             else:
-                living[key] = value.startswith(b"\0st")  # documents begin with "{"
-    for what, announced, found in (
+                live_keys[key] = value.startswith(b"\0st")  # documents begin with "{"
+    for noun, expected, actual in (
         ("records", header.records, records),
-        ("keys", header.keys, len(living)),
+        ("keys", header.keys, len(live_keys)),
     ):
-        if announced != found:
+        if expected != actual:
             raise SnapshotFileError(
-                f"{path} should have {announced} {what} according to its header, but has {found}: save another snapshot"
+                f"{path} should have {expected} {noun} according to its header, but has {actual}: save another snapshot"
             )
     if newest > header.revision or (header.revision > header.compacted and newest != header.revision):
         raise SnapshotFileError(
             f"{path} is marked as revision {header.revision}, but its newest change has revision {newest}"
         )
-    return Report(header, count, total, records, len(living), sum(living.values()), digest.hexdigest())
+    return Report(header, count, total, records, len(live_keys), sum(live_keys.values()), digest.hexdigest())
 
 
-def _frame(path: Path, file: BinaryIO) -> tuple[bytes, bytes]:
+def _read_frame(path: Path, file: BinaryIO) -> tuple[bytes, bytes]:
     head = file.read(FRAME.size)
     if len(head) < FRAME.size:
         raise _damaged(path, file, "it is truncated")
@@ -221,5 +222,5 @@ def _message(path: Path, file: BinaryIO, into: Any, payload: bytes) -> Any:
     return into
 
 
-def _damaged(path: Path, file: BinaryIO, what: str) -> SnapshotFileError:
-    return SnapshotFileError(f"{path} is corrupt before byte {file.tell()}: {what}; use another snapshot")
+def _damaged(path: Path, file: BinaryIO, problem: str) -> SnapshotFileError:
+    return SnapshotFileError(f"{path} is corrupt before byte {file.tell()}: {problem}; use another snapshot")

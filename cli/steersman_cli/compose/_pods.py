@@ -38,12 +38,12 @@ def restart_policy(service: Document) -> tuple[str, int]:
 
 def metadata(service: Document, storage: PodStorage, *, local: bool, job: bool) -> Document:
     """The labels and annotations that a service's settings give its pods."""
-    given = {
+    declared = {
         str(key): str(value) for part in ("labels", "annotations") for key, value in (service.get(part) or {}).items()
     }
-    annotations = {key: value for key, value in given.items() if _ANNOTATION_KEY.fullmatch(key)}
-    if others := {key: value for key, value in given.items() if key not in annotations}:
-        annotations[OTHER_LABELS] = json.dumps(others)
+    annotations = {key: value for key, value in declared.items() if _ANNOTATION_KEY.fullmatch(key)}
+    if invalid := {key: value for key, value in declared.items() if key not in annotations}:
+        annotations[OTHER_LABELS] = json.dumps(invalid)
     annotations[CONTAINER_OPTIONS] = msgspec.json.encode(_options(service, storage, local=local, job=job)).decode()
     published = local and service.get("network_mode") == "host"
     return {"labels": {PUBLISH_ON_LOCALHOST: "true"} if published else {}, "annotations": annotations}
@@ -88,7 +88,7 @@ def _is_host_alias(name: str, address: str) -> bool:
 
 
 def spec(service: Document, notes: Notes, *, local: bool) -> Document:
-    """The fields of a pod that say which namespaces, names and kernel settings its container gets."""
+    """Return the pod fields for the container's Linux namespaces, host names and kernel settings."""
     fields: Document = {}
     for key, field in (("network_mode", "hostNetwork"), ("pid", "hostPID"), ("ipc", "hostIPC")):
         match service.get(key):

@@ -16,7 +16,7 @@ from steersman_cli.compose.project import Project
 
 Document = dict[str, Any]
 
-MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that a project made
+MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that a project created
 MANAGER_NAME: Final = "steer-compose"
 VOLUMES: Final = "persistentvolumeclaims"
 REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: how many `start` starts
@@ -76,7 +76,7 @@ class Remover:
     async def stop(
         self, names: Collection[str], project: Project | None, grace: int | None = None
     ) -> dict[str, Service]:
-        """Stop services, each before those that it depends on. Returns those that exist."""
+        """Stop services, each before its dependencies. Return the services that exist."""
         existing = {name: service for name, service in (await self.services()).items() if name in names}
         for wave in _waves(existing, project):
             await asyncio.gather(*(self.halt(existing[name], grace) for name in wave))
@@ -91,9 +91,9 @@ class Remover:
             self._say(f"{service.workload['kind'].lower()}/{service.name} removed")
         return list(removed.values())
 
-    async def prune(self, services: Collection[str | None], wanted: Iterable[Document]) -> None:
-        """Delete the Services and NetworkPolicies of these services that are not wanted. None stands for the networks."""
-        keep = {(document["kind"], document["metadata"]["name"]) for document in wanted}
+    async def prune(self, services: Collection[str | None], desired: Iterable[Document]) -> None:
+        """Delete these services' Services and NetworkPolicies that are not in `desired`. None selects the networks."""
+        keep = {(document["kind"], document["metadata"]["name"]) for document in desired}
         for kind in ("services", "networkpolicies"):
             for document in await self.objects(kind):
                 spec, name = document["spec"], document["metadata"]["name"]
@@ -104,7 +104,9 @@ class Remover:
     async def down(
         self, names: Collection[str], project: Project | None, *, volumes: bool, whole: bool, grace: int | None
     ) -> bool:
-        """Remove services; with `whole`, also the project's shared objects. Returns whether there was anything."""
+        """Remove services, and with `whole` the project's shared objects. Return whether a service or claim was
+        deleted.
+        """
         removed = await self.remove(names, project, grace)
         for container in await _states.containers(self._client, self._namespace, self._project):
             if whole and container.is_one_off:
@@ -118,8 +120,8 @@ class Remover:
         for claim in await self.objects(VOLUMES):
             name, annotations = claim["metadata"]["name"], claim["metadata"].get("annotations", {})
             # Docker never deletes the directory of a bind mount, and never reuses a removed container's anonymous volume.
-            wanted = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
-            if wanted and name not in in_use and (whole or name in released):
+            deletable = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
+            if deletable and name not in in_use and (whole or name in released):
                 await self.delete(VOLUMES, name, wait=_binds.DISPOSABLE in annotations)
                 self._say(f"persistentvolumeclaim/{name} removed")
                 deleted = True
@@ -131,7 +133,7 @@ class Remover:
         return bool(removed) or deleted
 
     async def _drop_namespace(self) -> None:
-        """Remove the namespace if the project made it and nothing is in it that lasts."""
+        """Delete the namespace if Compose created it and it has no claims or pods left."""
         try:
             namespace = await self._client.get("namespaces", self._namespace)
         except ApiError as error:
@@ -155,7 +157,7 @@ class Remover:
 
 
 def claims_of(workloads: Iterable[Document]) -> set[str]:
-    """The claims that workloads name."""
+    """Return the names of the claims that the workloads mount."""
     volumes = (volume for workload in workloads for volume in workload["spec"]["template"]["spec"].get("volumes", ()))
     return {volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume}
 

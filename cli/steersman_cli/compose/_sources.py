@@ -1,4 +1,4 @@
-"""The text of a project's files: where a key is, and mistakes that docker-compose explains badly or not at all."""
+"""Locates keys in a project's files, and detects mistakes that docker-compose explains badly or not at all."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ def locate(files: Sequence[Path], path: Sequence[str]) -> str:
     A key that a service inherits is located at the service's `extends`.
     """
     roots = [(file, root) for file in files for root in _limits.documents(file)]
-    for wanted in (path, (*path[:2], "extends")):
+    for candidate in (path, (*path[:2], "extends")):
         for file, root in roots:
-            if number := _line(root, wanted):
+            if number := _line(root, candidate):
                 return f"{file.name}:{number}"
     return ""
 
 
 def _line(node: Any, path: Sequence[str]) -> int:
-    """A list stands for all keys below it, because docker-compose merges and reorders lists."""
+    """Return a key's line, or 0. The search ends at a list, because docker-compose merges and reorders lists."""
     line = 0
     for word in path:
         entries = {key.value: (key, value) for key, value in _limits.entries(node)}

@@ -134,12 +134,12 @@ class Service:
     @property
     def current(self) -> list[Container]:
         """The containers that have the workload's present configuration."""
-        wanted = config_hash(self.workload)
+        current_hash = config_hash(self.workload)
         return [
             container
             for container in self.containers
             if not container.pod.deleting
-            and container.pod.metadata.annotations.get(CONFIG_HASH) == wanted
+            and container.pod.metadata.annotations.get(CONFIG_HASH) == current_hash
             and (self.kind == "jobs" or not container.pod.finished)  # an evicted pod has been replaced
         ]
 
@@ -160,9 +160,9 @@ class Service:
             return len(self.current) >= spec["parallelism"] or self.has_condition("Complete")
         if status.get("observedGeneration", 0) < self.workload["metadata"].get("generation", 0):
             return False
-        wanted = spec["replicas"] if self.kind == "deployments" else status.get("desiredNumberScheduled", 0)
+        desired = spec["replicas"] if self.kind == "deployments" else status.get("desiredNumberScheduled", 0)
         live = [container for container in self.containers if not (container.pod.deleting or container.pod.finished)]
-        return bool(len(self.current) == len(live) == wanted)
+        return bool(len(self.current) == len(live) == desired)
 
     def has_condition(self, kind: str) -> bool:
         conditions = (self.workload.get("status") or {}).get("conditions") or ()
@@ -188,7 +188,10 @@ async def services(client: AsyncClient, namespace: str, project: str) -> dict[st
     lists = await asyncio.gather(*(client.list(kind, namespace, labels=f"{PROJECT}={project}") for kind in WORKLOADS))
     existing = await containers(client, namespace, project)
     return {
-        name: Service(workload, tuple(own for own in existing if own.service == name and not own.is_one_off))
+        name: Service(
+            workload,
+            tuple(container for container in existing if container.service == name and not container.is_one_off),
+        )
         for listed in lists
         for workload in listed.items
         if (name := service_of(workload))
@@ -226,8 +229,8 @@ def meets(service: Service, condition: str) -> bool:
 
 def _blocks_update(service: Service) -> bool:
     """Whether old containers still run, which a rolling update replaces only if the new ones become healthy."""
-    wanted = config_hash(service.workload)
+    current_hash = config_hash(service.workload)
     return any(
-        container.state == "running" and container.pod.metadata.annotations.get(CONFIG_HASH) != wanted
+        container.state == "running" and container.pod.metadata.annotations.get(CONFIG_HASH) != current_hash
         for container in service.containers
     )

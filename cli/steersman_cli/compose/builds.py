@@ -28,71 +28,75 @@ def build_images(
 
     Returns their names. Raises BuildError.
     """
-    wanted = [
+    to_build = [
         name
         for name, service in project.services.items()
         if service.get("build") and (name in services or not services)
     ]
     if not rebuild:
-        known = digests(project, cluster)
-        wanted = [name for name in wanted if name not in known]
-    if not wanted:
+        existing = digests(project, cluster)
+        to_build = [name for name in to_build if name not in existing]
+    if not to_build:
         return []
     with builders.opened(cluster, say) as builder:
-        for name in wanted:
+        for name in to_build:
             say(f"service/{name}: building {image_of(project, name)}")
-            how = project.services[name]["build"]
-            names = [parse(image_of(project, name)), *map(parse, how.get("tags") or ())]
-            builder.build(how["context"], names, _options(project, how), _secrets(project))
+            section = project.services[name]["build"]
+            names = [parse(image_of(project, name)), *map(parse, section.get("tags") or ())]
+            builder.build(section["context"], names, _options(project, section), _secrets(project))
             for image in names:
                 builder.push_to_cluster(image)
-    return [image_of(project, name) for name in wanted]
+    return [image_of(project, name) for name in to_build]
 
 
 def digests(project: Project, cluster: ClusterConfig) -> dict[str, str]:
     """The digest of each service's image in the cluster's registry. When a digest changes, the service's pods are
     replaced.
     """
-    found = {}
+    by_service = {}
     with ClusterRegistry.of(cluster) as registry:
         for name in project.services:
             try:
-                found[name] = registry.manifest(parse(image_of(project, name)))[1]
+                by_service[name] = registry.manifest(parse(image_of(project, name)))[1]
             except ApiError as error:
                 if error.reason != "NotFound":
                     raise
-    return found
+    return by_service
 
 
-def _options(project: Project, how: dict[str, Any]) -> list[str]:
+def _options(project: Project, section: dict[str, Any]) -> list[str]:
     """Buildah's options for a `build` section."""
-    options = ["--file", _dockerfile(how)]
-    for key, value in (how.get("args") or {}).items():
+    options = ["--file", _dockerfile(section)]
+    for key, value in (section.get("args") or {}).items():
         options += ["--build-arg", key if value is None else f"{key}={value}"]
-    for key, value in (how.get("labels") or {}).items():
+    for key, value in (section.get("labels") or {}).items():
         options += ["--label", f"{key}={value}"]
-    for secret in how.get("secrets") or ():
+    for secret in section.get("secrets") or ():
         declared = (project.document.get("secrets") or {}).get(secret["source"]) or {}
         source = f"src={declared['file']}" if "file" in declared else f"env={declared.get('environment', '')}"
         options += ["--secret", f"id={secret.get('target') or secret['source']},{source}"]
-    if how.get("target"):
-        options += ["--target", how["target"]]
-    if how.get("no_cache"):
+    if section.get("target"):
+        options += ["--target", section["target"]]
+    if section.get("no_cache"):
         options.append("--no-cache")
-    if how.get("pull"):
+    if section.get("pull"):
         options.append("--pull-always")
     return options
 
 
 def _secrets(project: Project) -> dict[str, str]:
-    """Secrets that are variables, by the variables' names: a `.env` file may set them."""
+    """Return the values of environment-variable secrets by variable name. They may come from a `.env` file."""
     declared = (project.document.get("secrets") or {}).values()
-    return {one["environment"]: one["content"] for one in declared if "environment" in one and "content" in one}
+    return {
+        secret["environment"]: secret["content"]
+        for secret in declared
+        if "environment" in secret and "content" in secret
+    }
 
 
-def _dockerfile(how: dict[str, Any]) -> str:
-    named: str = how.get("dockerfile") or "Dockerfile"
-    return named if named.startswith("/") else f"{how['context'].rstrip('/')}/{named}"
+def _dockerfile(section: dict[str, Any]) -> str:
+    path: str = section.get("dockerfile") or "Dockerfile"
+    return path if path.startswith("/") else f"{section['context'].rstrip('/')}/{path}"
 
 
 __getattr__ = renamed_names(__name__, Registry="ClusterRegistry")

@@ -14,14 +14,14 @@ from steersman_common.durations import parse_duration
 
 Document = dict[str, Any]
 
-# Docker's defaults, but for the interval: a service that others wait for is noticed sooner than after 30 s.
+# Docker's defaults, except for the interval: dependent services should not wait 30 s for the first check.
 HEALTH_INTERVAL_S, HEALTH_TIMEOUT_S, HEALTH_RETRIES = 5, 30, 3
 _PULL: Final = {"always": "Always", "never": "Never"}
 _SIGNALS: Final = {"1": "HUP", "2": "INT", "3": "QUIT", "9": "KILL", "10": "USR1", "12": "USR2", "15": "TERM"}
 
 
 def seconds(text: str | float | None, default: int) -> int:
-    """Whole seconds, at least one, of a duration as 1m30s."""
+    """Parse a duration such as 1m30s into whole seconds, with a minimum of 1."""
     if text in (None, ""):
         return default
     return max(1, round(parse_duration(str(text), default_unit="s")))
@@ -64,7 +64,7 @@ def _literal(text: str) -> str:
 
 
 def command_in(command: Sequence[str], environment: Mapping[str, str | None], directory: str) -> list[str]:
-    """A command that runs another with more variables and in a directory. Kubernetes' exec can set neither."""
+    """Wrap a command to set variables and a working directory. Kubernetes' exec can set neither."""
     if variables := [f"{name}={value}" for name, value in environment.items() if value is not None]:
         command = ["env", *variables, *command]
     return ["/bin/sh", "-c", 'cd "$0" && exec "$@"', directory, *command] if directory else list(command)
@@ -90,16 +90,16 @@ def _lifecycle(service: Document, notes: Notes) -> Document:
 
 
 def _ports(service: Document) -> list[Document]:
-    found = {(int(port["target"]), port.get("protocol", "tcp").upper()) for port in service.get("ports") or ()}
+    ports = {(int(port["target"]), port.get("protocol", "tcp").upper()) for port in service.get("ports") or ()}
     for exposed in service.get("expose") or ():
         number, _, protocol = str(exposed).partition("/")
         if number.isdecimal():
-            found.add((int(number), (protocol or "tcp").upper()))
-    return [{"containerPort": number, "protocol": protocol} for number, protocol in sorted(found)]
+            ports.add((int(number), (protocol or "tcp").upper()))
+    return [{"containerPort": number, "protocol": protocol} for number, protocol in sorted(ports)]
 
 
 def _probe(health: Document) -> Document | None:
-    """A health check determines when a service is ready; an unhealthy one is not restarted, as with Docker."""
+    """Convert a health check to a readiness probe. As with Docker, an unhealthy container is not restarted."""
     command = list(health_command(health.get("test") or []))
     if health.get("disable") or not command:
         return None
@@ -155,9 +155,9 @@ def _resources(service: Document, notes: Notes) -> Document:
 
 
 def _amounts(cpus: Any, memory: Any) -> Document:
-    found: Document = {}
+    quantities: Document = {}
     if cpus:
-        found["cpu"] = f"{round(float(cpus) * 1000)}m"
+        quantities["cpu"] = f"{round(float(cpus) * 1000)}m"
     if memory and int(memory) > 0:
-        found["memory"] = str(int(memory))
-    return found
+        quantities["memory"] = str(int(memory))
+    return quantities

@@ -29,17 +29,15 @@ from steersman_common.annotations import DNS_ALIASES
 
 Document = dict[str, Any]
 
-PROJECT: Final = "compose.steersman.io/project"  # labels of everything that a project made
+PROJECT: Final = "compose.steersman.io/project"  # label of every object of a project
 SERVICE: Final = "compose.steersman.io/service"
-IMAGE_DIGEST_ANNOTATION: Final = (
-    "compose.steersman.io/image"  # annotation of a pod: the contents of an image that was built here
-)
+IMAGE_DIGEST_ANNOTATION: Final = "compose.steersman.io/image"  # on a pod: its image's digest in the cluster's registry
 CONFIG_HASH: Final = "compose.steersman.io/config-hash"  # annotation of a pod: its template, configs and secrets
 _UNLIMITED: Final = 2**31 - 1  # as a Job's backoffLimit
 STOP_GRACE_S: Final = 10  # Docker's
 JOB_RESTART_POLICIES: Final = ("no", "on-failure")
 
-# What is understood here, or makes no difference in a cluster.
+# The service keys that are converted, or that make no difference in a cluster.
 _SUPPORTED_KEYS: Final = frozenset(
     [
         "annotations",
@@ -145,11 +143,18 @@ def convert(
     built: dict[str, str] | None = None,
     claims: Mapping[str, str] | None = None,
 ) -> Conversion:
-    """Convert a project, for a namespace of its own or the one named. Nothing is changed on this machine.
+    """Convert a project to Kubernetes objects. Nothing is changed on this machine.
 
-    `local`: whether the cluster is on this machine, sees its files, and has its address. `built`: digests of the images that
-    the cluster has, by service. `claims`: the namespace's existing claims, each with its node or "". Raises OSError when a
-    file of a config or secret can't be read, ProjectError when its variable is not set or two names collide.
+    Args:
+        project: the loaded Compose project.
+        local: the cluster runs on this machine, and shares its files and its address.
+        namespace: the objects' namespace. The default is named after the project.
+        built: the digests of the images in the cluster's registry, by service.
+        claims: the namespace's existing claims, each with its node or "".
+
+    Raises:
+        OSError: the file of a config or secret cannot be read.
+        ProjectError: the variable of a config or secret is not set, or two names collide.
     """
     _check_names(project)
     namespace, claims = namespace or object_name(project.name), claims or {}
@@ -158,16 +163,16 @@ def convert(
     storage = Storage(project.document, labelled, local=local, directory=directory, existing=claims)
     storage.claims()
     storage.files()
-    lasting = {claim["metadata"]["name"] for claim in storage.objects if claim["kind"] == "PersistentVolumeClaim"}
+    persistent = {claim["metadata"]["name"] for claim in storage.objects if claim["kind"] == "PersistentVolumeClaim"}
     notes = {name: Notes(name) for name in project.services}
     mounted = {name: storage.of_service(name, service, notes[name]) for name, service in project.services.items()}
-    used = [_claims(pod) & lasting for pod in mounted.values()] + [
+    used = [_claims(pod) & persistent for pod in mounted.values()] + [
         {
             storage.claim_of(mount["source"])
             for mount in service.get("volumes") or ()
             if mount["type"] == "volume" and mount.get("source")
         }
-        & lasting
+        & persistent
         for service in project.inactive.values()
     ]
     policies = networking.policies(project.document | {"services": project.all_services}, labelled)
@@ -176,7 +181,7 @@ def convert(
         notes[name].unknown(service, _SUPPORTED_KEYS)
         notes[name].unknown(service.get("build") or {}, _BUILD_KEYS, "build")
         networking.check_service(service, notes[name], local=local)
-        for number, claim in enumerate(_colocation.companions(_claims(mounted[name]) & lasting, used, claims)):
+        for number, claim in enumerate(_colocation.companions(_claims(mounted[name]) & persistent, used, claims)):
             volume = f"same-node-{number}"
             mounted[name].volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
         template = _pod(project, name, mounted[name], notes[name], local=local)
@@ -199,7 +204,7 @@ def convert(
         tuple(dict.fromkeys((*(note for part in all_notes for note in part.found), *unsupported))),
         tuple(dict.fromkeys(note for part in all_notes for note in part.changed)),
         {name: pod.sources for name, pod in mounted.items()},
-        {name: why for name, pod in mounted.items() if (why := _colocation.conflict(_claims(pod), claims))},
+        {name: conflict for name, pod in mounted.items() if (conflict := _colocation.conflict(_claims(pod), claims))},
     )
 
 
@@ -215,7 +220,7 @@ def published_ports(
 
 
 def image_of(project: Project, name: str) -> str:
-    """The image of a service; one that is only built gets the name that Docker gives it."""
+    """Return a service's image. A service without `image` gets Docker's default name."""
     return project.services[name].get("image") or f"{project.name}-{name}"
 
 
@@ -234,9 +239,9 @@ def _check_names(project: Project) -> None:
         seen: dict[str, str] = {}
         for key in project.document.get(section) or {}:
             if (other := seen.setdefault(object_name(key), key)) != key:
-                place = project.line(section, key)
+                location = project.line(section, key)
                 raise ProjectError(
-                    f"{place and f'{place}: '}the {section} {other} and {key} would both be named {object_name(key)} "
+                    f"{location and f'{location}: '}the {section} {other} and {key} would both be named {object_name(key)} "
                     "in the cluster: rename one"
                 )
 
@@ -264,14 +269,16 @@ def _headless_services(project: Project, name: str, labelled: networking.Labelle
         for other, keys in project.all_services.items()
         for alias in networking.names(other, keys, links.get(other, ()))
     )
-    own, *others = networking.headless_services(name, service, links.get(name, ()), _selector(project, name), labelled)
-    services = [own, *(other for other in others if owners[other["metadata"]["name"]] == 1)]
+    primary, *others = networking.headless_services(
+        name, service, links.get(name, ()), _selector(project, name), labelled
+    )
+    services = [primary, *(other for other in others if owners[other["metadata"]["name"]] == 1)]
     aliases = networking.docker_names(name, service, links.get(name, ()))
     if scheduling.replicas(service) == 1 and not service.get("container_name"):
         aliases.append(f"{project.name}-{name}-1".lower())
-    taken = {made["metadata"]["name"] for made in services}
+    taken = {headless["metadata"]["name"] for headless in services}
     if aliases := [alias for alias in aliases if alias not in taken]:
-        own["metadata"]["annotations"] = {DNS_ALIASES: ",".join(aliases)}
+        primary["metadata"]["annotations"] = {DNS_ALIASES: ",".join(aliases)}
     return services
 
 
@@ -348,15 +355,15 @@ def _workload(project: Project, name: str, template: Document, labelled: network
 
 
 def _writes_data(template: Document) -> bool:
-    """Whether a pod can write to a volume that the pod after it gets too."""
+    """Whether a pod can write to a volume that its replacement also mounts."""
     spec = template["spec"]
-    lasting = {
+    persistent = {
         volume["name"]
         for volume in spec.get("volumes", ())
         if "persistentVolumeClaim" in volume or "hostPath" in volume
     }
     mounts = spec["containers"][0].get("volumeMounts", ())
-    return any(mount["name"] in lasting and not mount.get("readOnly") for mount in mounts)
+    return any(mount["name"] in persistent and not mount.get("readOnly") for mount in mounts)
 
 
 __getattr__ = renamed_names(__name__, ONCE="JOB_RESTART_POLICIES", BUILT="IMAGE_DIGEST_ANNOTATION")

@@ -15,21 +15,19 @@ Document = dict[str, Any]
 Labelled = Callable[[str, str, str], Document]
 
 NETWORK: Final = "compose.steersman.io/network-"  # label of a pod: which networks it is on
-_SHARED_NETWORK: Final = (
-    "compose.steersman.io/shared-"  # the same for networks of several projects, by their real names
-)
+_SHARED_NETWORK: Final = "compose.steersman.io/shared-"  # like NETWORK, with the real name of a cross-project network
 _NO_NETWORK: Final = "compose.steersman.io/no-network"  # label of a pod with `network_mode: none`
 _ASSIGNED_PORTS: Final = range(61000, 65536)  # above the ports that Linux gives to outgoing connections
 
 
 def links(project: Document) -> dict[str, list[str]]:
     """The aliases that `links` (such as `db:database`) give to each service."""
-    found: dict[str, list[str]] = {}
+    aliases: dict[str, list[str]] = {}
     for service in (project.get("services") or {}).values():
         for link in service.get("links") or ():
             other, _, alias = link.partition(":")
-            found.setdefault(other, []).append(alias or other)
-    return found
+            aliases.setdefault(other, []).append(alias or other)
+    return aliases
 
 
 def names(name: str, service: Document, linked: Iterable[str] = ()) -> list[str]:
@@ -49,27 +47,27 @@ def docker_names(name: str, service: Document, linked: Iterable[str] = ()) -> li
 def headless_services(
     name: str, service: Document, linked: Iterable[str], selector: Document, labelled: Labelled
 ) -> list[Document]:
-    """A headless Service for each name: any port answers, as between Docker's containers, also before health checks pass."""
-    made = []
-    for one in names(name, service, linked):
-        found = labelled("v1", "Service", one)
-        found["spec"] = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": selector}
-        made.append(found)
-    return made
+    """Build a headless Service for each name. As in Docker, all ports are reachable, even before health checks pass."""
+    services = []
+    for service_name in names(name, service, linked):
+        headless = labelled("v1", "Service", service_name)
+        headless["spec"] = {"clusterIP": "None", "publishNotReadyAddresses": True, "selector": selector}
+        services.append(headless)
+    return services
 
 
 def published(name: str, service: Document, selector: Document, labelled: Labelled, *, local: bool) -> Document | None:
-    """The Service that brings published ports out of the cluster; None: it has none."""
+    """Build the LoadBalancer Service for a service's published ports, or return None if it has none."""
     balancer = labelled("v1", "Service", published_name(name))
     ports: dict[tuple[int, str], Document] = {}
     for number, port in enumerate(service.get("ports") or ()):
         if _is_loopback(port) and not local:
             continue
         target, protocol = int(port["target"]), port.get("protocol", "tcp").upper()
-        outside = int(str(port.get("published") or 0).partition("-")[0])
-        outside = outside or _assigned_port(f"{balancer['metadata']['namespace']}/{name}", number)
-        fields = {"name": f"port-{number}", "port": outside, "targetPort": target, "protocol": protocol}
-        ports.setdefault((outside, protocol), fields)  # a file may name a port for IPv4 and for IPv6
+        host_port = int(str(port.get("published") or 0).partition("-")[0])
+        host_port = host_port or _assigned_port(f"{balancer['metadata']['namespace']}/{name}", number)
+        fields = {"name": f"port-{number}", "port": host_port, "targetPort": target, "protocol": protocol}
+        ports.setdefault((host_port, protocol), fields)  # a file may name a port for IPv4 and for IPv6
     if not ports:
         return None
     balancer["spec"] = {"type": "LoadBalancer", "selector": selector, "ports": [*ports.values()]}
@@ -107,16 +105,16 @@ def check_service(service: Document, notes: Notes, *, local: bool) -> None:
                 "ports",
             )
         elif address not in ("", "0.0.0.0", "::", "127.0.0.1"):
-            where = "127.0.0.1" if local else "the load balancer's address"
-            notes.change(f"the port is published on {where}, not on {address}", "ports")
+            actual = "127.0.0.1" if local else "the load balancer's address"
+            notes.change(f"the port is published on {actual}, not on {address}", "ports")
     if service.get("network_mode") == "host":
-        how = (
+        difference = (
             "the service uses a lab node's network. The ports that it listens on answer on this machine's localhost, "
             "but `localhost` in the container is the node"
             if local
             else "the service uses the network of the node that runs it"
         )
-        notes.change(how, "network_mode")
+        notes.change(difference, "network_mode")
 
 
 def check_network(network: Document, notes: Notes) -> None:
@@ -159,14 +157,14 @@ def policies(project: Document, labelled: Labelled) -> list[Document]:
         return labelled("networking.k8s.io/v1", "NetworkPolicy", object_name(name)) | {"spec": spec}
 
     services = (project.get("services") or {}).values()
-    made = []
+    documents = []
     if any(service.get("network_mode") == "none" for service in services):
-        made.append(policy("no-network", {"matchLabels": {_NO_NETWORK: "true"}}, ingress=[], egress=[]))
+        documents.append(policy("no-network", {"matchLabels": {_NO_NETWORK: "true"}}, ingress=[], egress=[]))
     memberships = {frozenset(service["networks"]) for service in services if service.get("networks")}
     used = {network for networks in memberships for network in networks}
     internal = _internal(project, used)
     if len(memberships) < 2 and not internal:
-        return made
+        return documents
     # A service that is also on an ordinary network has a route to the outside.
     only_internal = [{"key": _label(NETWORK, name), "operator": "DoesNotExist"} for name in sorted(used - internal)]
     dns = {"ports": [{"port": 53, "protocol": protocol} for protocol in ("UDP", "TCP")]}
@@ -175,11 +173,11 @@ def policies(project: Document, labelled: Labelled) -> list[Document]:
         peers: list[Document] = [{"podSelector": members}]
         if shared := shared_labels(project, [network]):
             peers.append({"namespaceSelector": {}, "podSelector": {"matchLabels": shared}})
-        made.append(policy(f"network-{network}", members, ingress=[{"from": peers}]))
+        documents.append(policy(f"network-{network}", members, ingress=[{"from": peers}]))
         if network in internal:
             confined = members | ({"matchExpressions": only_internal} if only_internal else {})
-            made.append(policy(f"internal-{network}", confined, egress=[{"to": peers}, dns]))
-    return made
+            documents.append(policy(f"internal-{network}", confined, egress=[{"to": peers}, dns]))
+    return documents
 
 
 def published_ports_policy(name: str, service: Document, selector: Document, labelled: Labelled) -> Document | None:

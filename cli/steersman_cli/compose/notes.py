@@ -9,8 +9,12 @@ from typing import Any
 
 @dataclass(slots=True)
 class Notes:
-    """Collects what is left out of one service. `found`: path of the key, and why. `changed`: the same for keys
-    that work differently than with Docker. With another `section`, such as volumes, `service` is a name in that section.
+    """Collects the warnings about one service.
+
+    Attributes:
+        service: the service's name, or a name in another `section`, such as volumes.
+        found: the keys that have no effect, as (path, reason).
+        changed: the keys that work differently than with Docker, as (path, difference).
     """
 
     service: str
@@ -19,15 +23,15 @@ class Notes:
     section: str = "services"
 
     def change(self, how: str, *path: str) -> None:
-        """Say that a key below the service works differently than with Docker."""
+        """Record that a key of the service works differently than with Docker."""
         self.changed.append(((self.section, self.service, *path), how))
 
     def leave_out(self, why: str, *path: str) -> None:
-        """Say that a key below the service has no effect."""
+        """Record that a key of the service has no effect."""
         self.found.append(((self.section, self.service, *path), why))
 
     def unknown(self, given: Mapping[str, Any], known: Mapping[str, str] | frozenset[str], *path: str) -> None:
-        """Name the keys of `given` that are set and not `known`."""
+        """Record the keys of `given` that are set but not in `known` as unsupported."""
         for key, value in given.items():
             if key not in known and not key.startswith("x-") and value not in (None, [], {}, "", False):
                 self.leave_out("this key is not supported", *path, key)

@@ -81,16 +81,16 @@ class ProjectRunner:
             and _states.config_hash(existing[name].workload) is None
             and not (options.only_dependencies and name in named)
         ]
-        of_dependencies = replace(options, force_recreate=False, renew_anonymous_volumes=False)
-        kept = {
+        dependency_options = replace(options, force_recreate=False, renew_anonymous_volumes=False)
+        retained = {
             name: existing[name]
             for name in legacy
             if await self._keeps_legacy(
-                conversion, project, name, existing[name], options if name in named else of_dependencies
+                conversion, project, name, existing[name], options if name in named else dependency_options
             )
         }
         for name in () if options.no_recreate else legacy:
-            if name not in kept and _legacy.loses_restarts(existing[name].workload, project.services[name]):
+            if name not in retained and _legacy.loses_restarts(existing[name].workload, project.services[name]):
                 self._say(
                     f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
                     "Add `restart: unless-stopped` to keep restarting it"
@@ -103,18 +103,19 @@ class ProjectRunner:
         await self._apply(conversion.shared)
         await self._remover.prune([None], conversion.shared)
         pending, unconfirmed, replaced = list(order), set[str](), set[str]()
-        async with self._limited(timeout_s):
+        async with self._start_deadline(timeout_s):
             while pending or unconfirmed:
                 unconfirmed = {name for name in unconfirmed if not self._meets(existing, name, _STARTED)}
                 for name in [name for name in pending if self._may_start(project, name, order, pending, existing)]:
                     pending.remove(name)
                     if options.only_dependencies and name in named:
                         continue
-                    if name in kept:
-                        await self._update_legacy(conversion, name, kept[name], update=not options.no_recreate)
+                    if name in retained:
+                        await self._update_legacy(conversion, name, retained[name], update=not options.no_recreate)
                         continue
                     restart = any(
-                        how.get("restart") and other in replaced for other, how in project.dependencies(name).items()
+                        dependency.get("restart") and other in replaced
+                        for other, dependency in project.dependencies(name).items()
                     )
                     force = restart or (options.force_recreate and name in named)
                     if await self._start(
@@ -131,7 +132,7 @@ class ProjectRunner:
         self, conversion: Conversion, project: Project, name: str, old: _states.Service, options: UpOptions
     ) -> bool:
         """Whether a service that 0.2.0 started keeps its containers. Raises StartError if replacing them loses data."""
-        if old.is_stopped or all(own.state == "exited" or own.start_error for own in old.current):
+        if old.is_stopped or all(container.state == "exited" or container.start_error for container in old.current):
             return False
         forced = options.force_recreate or options.renew_anonymous_volumes
         if options.no_recreate or (
@@ -171,14 +172,14 @@ class ProjectRunner:
         existing: dict[str, _states.Service],
     ) -> bool:
         """Whether a service's dependencies are met. Raises StartError if a required one has failed."""
-        for other, how in project.dependencies(name).items():
+        for other, dependency in project.dependencies(name).items():
             try:
                 if other in pending or (
-                    other in selected and not self._meets(existing, other, how.get("condition", _STARTED))
+                    other in selected and not self._meets(existing, other, dependency.get("condition", _STARTED))
                 ):
                     return False
             except StartError as error:
-                if how.get("required", True):
+                if dependency.get("required", True):
                     raise StartError(f"a dependency of {name} failed: {error}") from None
                 self._say(f"service/{name}: an optional dependency failed: {error}")
         return True
@@ -252,7 +253,7 @@ class ProjectRunner:
         if name in conversion.obstacles:
             raise StartError(f"service {name} cannot start: {conversion.obstacles[name]}")
         await asyncio.to_thread(_prepare_sources, name, conversion.sources.get(name, {}))
-        own = {document["metadata"]["name"] for document in conversion.shared}
+        shared_names = {document["metadata"]["name"] for document in conversion.shared}
         references = (
             ("persistentVolumeClaim", "claimName", VOLUMES),
             ("configMap", "name", "configmaps"),
@@ -260,7 +261,7 @@ class ProjectRunner:
         )
         for volume in conversion.services[name][-1]["spec"]["template"]["spec"].get("volumes", ()):
             for source, key, kind in references:
-                if source not in volume or (external := volume[source][key]) in own:
+                if source not in volume or (external := volume[source][key]) in shared_names:
                     continue
                 if not (await self._client.list(kind, self._namespace, fields=f"metadata.name={external}")).items:
                     raise StartError(
@@ -291,7 +292,7 @@ class ProjectRunner:
             await self._remover.delete(VOLUMES, claim, wait=True)
 
     async def _ensure_namespace(self) -> None:
-        """Create the namespace. One that `down` is still deleting must be gone first."""
+        """Create the namespace. If it is still terminating after `down`, wait until it is gone."""
         metadata = {"name": self._namespace, "labels": {MANAGED_BY: MANAGER_NAME, PROJECT: self._project}}
         while True:
             try:
@@ -316,8 +317,8 @@ class ProjectRunner:
     # --- waiting ---
 
     async def ready(self, services: Sequence[str], timeout_s: float, *, ended: bool = False) -> None:
-        """Wait until services run and are healthy; `ended`: until they have done their work. Raises StartError."""
-        async with self._limited(timeout_s):
+        """Wait until services are running and healthy, or with `ended` until they complete. Raises StartError."""
+        async with self._start_deadline(timeout_s):
             await self._wait(dict.fromkeys(services, _COMPLETED if ended else _HEALTHY))
 
     async def _wait(self, conditions: dict[str, str]) -> None:
@@ -325,9 +326,9 @@ class ProjectRunner:
             existing = await self._remover.services()
             done = {name for name, service in existing.items() if service.has_condition("Complete")}
             conditions = {
-                name: wanted
-                for name, wanted in conditions.items()
-                if name not in done and not self._meets(existing, name, wanted)
+                name: condition
+                for name, condition in conditions.items()
+                if name not in done and not self._meets(existing, name, condition)
             }
             if not conditions:
                 return
@@ -352,7 +353,7 @@ class ProjectRunner:
         return False
 
     @asynccontextmanager
-    async def _limited(self, timeout_s: float) -> AsyncIterator[None]:
+    async def _start_deadline(self, timeout_s: float) -> AsyncIterator[None]:
         try:
             async with asyncio.timeout(timeout_s):
                 yield
@@ -383,7 +384,7 @@ def _prepare_sources(service: str, sources: dict[str, bool]) -> None:
                 Path(source).mkdir(parents=True)
             Path(source).stat()
         except PermissionError:
-            continue  # the node may
+            continue  # the node may have the permission that this user lacks
         except OSError as error:
             raise StartError(f"service {service} cannot mount {source}: {error.strerror}") from None
 

@@ -11,7 +11,7 @@ from steersman_cli.compose.notes import Notes
 Document = dict[str, Any]
 
 _CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(.+?)\s*")
-_KNOWN: Final = frozenset(
+_SUPPORTED_KEYS: Final = frozenset(
     ("endpoint_mode", "labels", "mode", "placement", "replicas", "resources", "restart_policy", "update_config")
 )
 
@@ -23,47 +23,47 @@ def replicas(service: Document) -> int:
 
 
 def placement(service: Document, selector: Document, notes: Notes) -> Document:
-    """The fields of a pod that say where it may run."""
+    """Convert a service's placement to pod affinity and topology spread constraints."""
     deploy = service.get("deploy") or {}
-    notes.unknown(deploy, _KNOWN, "deploy")
+    notes.unknown(deploy, _SUPPORTED_KEYS, "deploy")
     placement = deploy.get("placement") or {}
     notes.unknown(deploy.get("update_config") or {}, frozenset(("parallelism", "order")), "deploy", "update_config")
     notes.unknown(
         deploy.get("restart_policy") or {}, frozenset(("condition", "max_attempts")), "deploy", "restart_policy"
     )
-    found: Document = {}
+    fields: Document = {}
     constraints = list(placement.get("constraints") or ())
     if architecture := (service.get("platform") or "").split("/")[1:2]:
         constraints.append(f"node.platform.arch == {architecture[0]}")
     terms = [term for text in constraints if (term := _term(text, notes))]
     if terms:
         required = {"nodeSelectorTerms": [{"matchExpressions": terms}]}
-        found["affinity"] = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
+        fields["affinity"] = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
     spread = [
         _spread(_label(preference["spread"]), 1, "ScheduleAnyway", selector)
         for preference in placement.get("preferences") or ()
         if preference.get("spread")
     ]
     if placement.get("max_replicas_per_node"):
-        most = int(placement["max_replicas_per_node"])
-        if most == 1:
+        max_per_node = int(placement["max_replicas_per_node"])
+        if max_per_node == 1:
             term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector}}
             anti = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
-            found.setdefault("affinity", {})["podAntiAffinity"] = anti
+            fields.setdefault("affinity", {})["podAntiAffinity"] = anti
         else:
-            spread.append(_spread("kubernetes.io/hostname", most, "DoNotSchedule", selector))
+            spread.append(_spread("kubernetes.io/hostname", max_per_node, "DoNotSchedule", selector))
     if spread:
-        found["topologySpreadConstraints"] = spread
-    return found
+        fields["topologySpreadConstraints"] = spread
+    return fields
 
 
-def _spread(key: str, skew: int, otherwise: str, selector: Document) -> Document:
+def _spread(key: str, skew: int, when_unsatisfiable: str, selector: Document) -> Document:
     labels = {"matchLabels": selector}
-    return {"maxSkew": skew, "topologyKey": key, "whenUnsatisfiable": otherwise, "labelSelector": labels}
+    return {"maxSkew": skew, "topologyKey": key, "whenUnsatisfiable": when_unsatisfiable, "labelSelector": labels}
 
 
 def _label(name: str) -> str:
-    """The node label that Swarm's word stands for."""
+    """Translate a Swarm node attribute to a Kubernetes node label."""
     if name in ("node.hostname", "node.id"):
         return "kubernetes.io/hostname"
     if name.startswith("node.platform."):
@@ -106,7 +106,7 @@ def protect_data(service: Document, pod: Document, selector: Document, notes: No
 
 
 def strategy(service: Document, *, keeps_data: bool) -> Document:
-    """How a Deployment replaces its pods. Two that write to one volume never run side by side.
+    """Choose a Deployment's update strategy. Old and new pods never write to a volume at the same time.
 
     As with Docker, a single container stops before its successor starts, unless `update_config` says otherwise.
     So does a container with GPUs, because its successor may need them.
@@ -114,9 +114,13 @@ def strategy(service: Document, *, keeps_data: bool) -> Document:
     update = (service.get("deploy") or {}).get("update_config") or {}
     if keeps_data or (not update and replicas(service) <= 1):
         return {"type": "Recreate"}
-    at_once = int(update.get("parallelism", 1)) or "100%"
-    first = update.get("order") == "start-first"
-    rolling = {"maxSurge": at_once, "maxUnavailable": 0} if first else {"maxSurge": 0, "maxUnavailable": at_once}
+    parallelism = int(update.get("parallelism", 1)) or "100%"
+    start_first = update.get("order") == "start-first"
+    rolling = (
+        {"maxSurge": parallelism, "maxUnavailable": 0}
+        if start_first
+        else {"maxSurge": 0, "maxUnavailable": parallelism}
+    )
     return (
         {"type": "RollingUpdate", "rollingUpdate": rolling}
         if update or uses_gpus(service)

@@ -75,18 +75,18 @@ class Storage:
         self._local = local
         self.objects: list[Document] = []
         self.notes: list[Notes] = []
-        self._driven: dict[str, Document] = {}  # the named volumes that are no claims, as mounts without a target
+        self._driver_mounts: dict[str, Document] = {}  # named volumes that need no claim, as mounts without a target
         for key, volume in (project.get("volumes") or {}).items():
             self.notes.append(Notes(key, section="volumes"))
             if mount := _drivers.mount_of(volume or {}, self.notes[-1], object_name(key), existing):
-                self._driven[key] = mount
+                self._driver_mounts[key] = mount
 
-    # --- what belongs to the project ---
+    # --- the project's objects ---
 
     def claims(self) -> None:
-        """A claim for each named volume that is not external, and for each data directory that nodes can't see."""
+        """Add a claim for each named volume that is not external, and for each data directory that nodes cannot access."""
         for key, volume in (self._project.get("volumes") or {}).items():
-            if not (volume or {}).get("external") and key not in self._driven:
+            if not (volume or {}).get("external") and key not in self._driver_mounts:
                 options = (volume or {}).get("driver_opts") or {}
                 self._claim(object_name(key), str(options.get("size") or DEFAULT_CLAIM_SIZE))
         if self._local:
@@ -110,18 +110,18 @@ class Storage:
             self._claim(name)["metadata"]["annotations"] = {_binds.BIND_SOURCE: portable}
 
     def files(self) -> None:
-        """Configs as ConfigMaps, secrets as Secrets. Raises OSError."""
-        for kind, part in (("ConfigMap", "configs"), ("Secret", "secrets")):
-            for key, source in (self._project.get(part) or {}).items():
+        """Add a ConfigMap for each config and a Secret for each secret. Raises OSError."""
+        for kind, section in (("ConfigMap", "configs"), ("Secret", "secrets")):
+            for key, source in (self._project.get(section) or {}).items():
                 if source.get("external"):
                     continue
-                self.notes.append(Notes(key, section=part))
+                self.notes.append(Notes(key, section=section))
                 self.notes[-1].unknown(source, frozenset(("name", "file", "content", "environment", "labels")))
-                held = self._labelled("v1", kind, object_name(key))
-                held |= _data(kind, _contents(source))
-                self.objects.append(held)
+                document = self._labelled("v1", kind, object_name(key))
+                document |= _data(kind, _contents(source))
+                self.objects.append(document)
 
-    # --- what a service mounts ---
+    # --- a service's mounts ---
 
     def mount(self, name: str, service: Document, notes: Notes) -> tuple[list[Document], list[Document]]:
         """The volumes of a service's pod, and the mounts of its container."""
@@ -161,9 +161,9 @@ class Storage:
         if service.get("shm_size"):
             memory = {"medium": "Memory", "sizeLimit": str(int(service["shm_size"]))}
             pod.add("shm", {"emptyDir": memory}, "/dev/shm")  # noqa: S108 - inside the container
-        for part in ("configs", "secrets"):
-            for used in service.get(part) or ():
-                self._file(pod, part, used, notes)
+        for section in ("configs", "secrets"):
+            for reference in service.get(section) or ():
+                self._file(pod, section, reference, notes)
         return pod
 
     def _mounts(self, name: str, service: Document) -> Iterator[tuple[str, Document]]:
@@ -174,7 +174,7 @@ class Storage:
                 if mount["type"] != "tmpfs":
                     yield owner, mount | ({"read_only": True} if mode == "ro" else {})
         for mount in service.get("volumes") or ():
-            yield name, mount | (self._driven.get(mount.get("source"), {}) if mount["type"] == "volume" else {})
+            yield name, mount | (self._driver_mounts.get(mount.get("source"), {}) if mount["type"] == "volume" else {})
 
     def claim_of(self, volume: str) -> str:
         """The claim of a named volume."""
@@ -242,20 +242,20 @@ class Storage:
                 "volumes",
             )
 
-    def _file(self, pod: PodStorage, part: str, used: Document, notes: Notes) -> None:
-        key = used["source"]
-        name = _external_name((self._project.get(part) or {}).get(key) or {}) or object_name(key)
-        target = used.get("target") or key
+    def _file(self, pod: PodStorage, section: str, reference: Document, notes: Notes) -> None:
+        key = reference["source"]
+        name = _external_name((self._project.get(section) or {}).get(key) or {}) or object_name(key)
+        target = reference.get("target") or key
         if not target.startswith("/"):
-            target = f"/run/secrets/{target}" if part == "secrets" else f"/{target}"
-        if used.get("uid") or used.get("gid"):
-            notes.change(f"{target} belongs to root and is readable by all: uid and gid are not supported", part)
-        readable = 0o444 if used.get("uid") or used.get("gid") else 0
-        mode = {"defaultMode": int(str(used["mode"]), 8) | readable} if used.get("mode") else {}
+            target = f"/run/secrets/{target}" if section == "secrets" else f"/{target}"
+        if reference.get("uid") or reference.get("gid"):
+            notes.change(f"{target} belongs to root and is readable by all: uid and gid are not supported", section)
+        readable = 0o444 if reference.get("uid") or reference.get("gid") else 0
+        mode = {"defaultMode": int(str(reference["mode"]), 8) | readable} if reference.get("mode") else {}
         source = (
-            {"secret": {"secretName": name, **mode}} if part == "secrets" else {"configMap": {"name": name, **mode}}
+            {"secret": {"secretName": name, **mode}} if section == "secrets" else {"configMap": {"name": name, **mode}}
         )
-        pod.add(f"{part[:-1]}-{len(pod.mounts)}", source, target, subPath=FILE_KEY)
+        pod.add(f"{section[:-1]}-{len(pod.mounts)}", source, target, subPath=FILE_KEY)
 
 
 def _tmpfs(pod: PodStorage, target: str, options: list[str], notes: Notes) -> None:

@@ -16,34 +16,34 @@ Document = dict[str, Any]
 
 
 def table_of(columns: str, documents: Iterable[Document], *, headers: bool = True) -> list[list[str]]:
-    """A row for each document with a cell for each `HEADER:PATH`; several values of one cell have commas between.
+    """Build a row for each document, with a cell for each `HEADER:PATH`. Several values are joined with commas.
 
     Raises:
-        click.ClickException: the columns, or one of their paths, cannot be read.
+        click.ClickException: a column or its path is invalid.
     """
-    heads, paths = [], []
+    titles, paths = [], []
     for column in re.split(r",(?![^\[]*\])", columns):  # a comma in brackets belongs to the path
-        head, found, path = column.partition(":")
-        if not found:
+        title, colon, path = column.partition(":")
+        if not colon:
             raise click.ClickException(f"unexpected custom-columns spec: {column}, expected <header>:<json-path-expr>")
-        heads.append(head)
+        titles.append(title)
         paths.append(_path(path))
     rows = [[",".join(map(_cell, _values(path, document))) or "<none>" for path in paths] for document in documents]
-    return [heads, *rows] if headers else rows
+    return [titles, *rows] if headers else rows
 
 
-def sorted_by(documents: Sequence[Document], path: str, *, somewhere: bool = True) -> list[Document]:
+def sorted_by(documents: Sequence[Document], path: str, *, required: bool = True) -> list[Document]:
     """The documents sorted by a path: numbers and quantities by size, strings in natural order, missing values first.
 
     Raises:
-        click.ClickException: the path cannot be read, or must lead `somewhere` and leads nowhere in any of them.
+        click.ClickException: the path is invalid, or the field is `required` and no document has it.
     """
     parsed = _path(path)
     keys = {id(document): next(iter(_values(parsed, document)), None) for document in documents}
-    if somewhere and documents and all(key is None for key in keys.values()):
-        shown = "{" + ("" if path.startswith(("{", ".")) else ".") + path.strip("{}") + "}"
-        raise click.ClickException(f'couldn\'t find any field with path "{shown}" in the list of objects')
-    return sorted(documents, key=cmp_to_key(lambda a, b: _order(keys[id(a)], keys[id(b)])))
+    if required and documents and all(key is None for key in keys.values()):
+        expression = "{" + ("" if path.startswith(("{", ".")) else ".") + path.strip("{}") + "}"
+        raise click.ClickException(f'couldn\'t find any field with path "{expression}" in the list of objects')
+    return sorted(documents, key=cmp_to_key(lambda a, b: _compare(keys[id(a)], keys[id(b)])))
 
 
 def _path(text: str) -> Template:
@@ -74,21 +74,23 @@ def _cell(value: Any) -> str:
     return str(value)
 
 
-def _order(one: Any, other: Any) -> int:
-    if one is None or other is None:
-        return (one is not None) - (other is not None)
-    if isinstance(one, str) and isinstance(other, str):
+def _compare(left: Any, right: Any) -> int:
+    if left is None or right is None:
+        return (left is not None) - (right is not None)
+    if isinstance(left, str) and isinstance(right, str):
         try:
-            sizes: tuple[Any, Any] = quantity.parse(one), quantity.parse(other)
+            keys: tuple[Any, Any] = quantity.parse(left), quantity.parse(right)
         except ValueError:
-            sizes = _natural(one), _natural(other)
+            keys = _natural_key(left), _natural_key(right)
     else:
-        sizes = (
-            (one, other) if isinstance(one, int | float) and isinstance(other, int | float) else (str(one), str(other))
+        keys = (
+            (left, right)
+            if isinstance(left, int | float) and isinstance(right, int | float)
+            else (str(left), str(right))
         )
-    return int(sizes[0] > sizes[1]) - int(sizes[0] < sizes[1])
+    return int(keys[0] > keys[1]) - int(keys[0] < keys[1])
 
 
-def _natural(text: str) -> list[tuple[bool, int, str]]:
-    """Its parts: `web-10` comes after `web-9`."""
+def _natural_key(text: str) -> list[tuple[bool, int, str]]:
+    """Return a sort key that puts `web-10` after `web-9`."""
     return [(not part.isdecimal(), int(part) if part.isdecimal() else 0, part) for part in re.findall(r"\d+|\D+", text)]

@@ -1,7 +1,7 @@
 """Machine-readable output, chosen by `-o`: JSON, YAML, names, templates, custom columns.
 
-What is printed is what kubectl prints, to the letter where scripts read it: the order of fields, what is quoted in
-YAML, a List around several objects, no managedFields in JSON and YAML unless they are asked for.
+The output matches kubectl's wherever scripts may depend on it: field order, YAML quoting, a List around several
+objects, and no managedFields in JSON and YAML unless they are requested.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from steersman_cli.framework.session import label_of
 
 Document = dict[str, Any]
 PLAIN: Final = ("json", "name", "yaml")
-# Formats that are followed by = and what to show.
+# Formats that are written as FORMAT=TEMPLATE.
 TEMPLATES: Final = ("custom-columns", "go-template", "jsonpath", "jsonpath-as-json")
 _FROM_FILES: Final = {
     "custom-columns-file": "custom-columns",
@@ -32,13 +32,13 @@ _FROM_FILES: Final = {
 }
 
 
-class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
-    """The value of `-o`: a plain form's name, or `FORM=TEMPLATE`; a template's file is read at once."""
+class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click
+    """The value of `-o`: a format's name, or `FORMAT=TEMPLATE`. A template file is read during parsing."""
 
     name = "form"
 
-    def __init__(self, *others: str) -> None:
-        self.plain = (*PLAIN, *others)
+    def __init__(self, *extra: str) -> None:
+        self.plain = (*PLAIN, *extra)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
         output, _, template = str(value).partition("=")
@@ -66,10 +66,10 @@ class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # older release
         return f"{output}={template}"
 
 
-def output_option(*others: str, help: str = "Output format.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
-    """The option `-o` of a command that shows objects; `others` are forms of its own."""
-    metavar = "|".join((*PLAIN, *others, "jsonpath=…", "custom-columns=…"))
-    return click.option("-o", "--output", type=_OutputFormat(*others), metavar=metavar, help=help)
+def output_option(*extra: str, help: str = "Output format.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
+    """Add `-o` to a command that prints objects. `extra` lists the command's additional formats."""
+    metavar = "|".join((*PLAIN, *extra, "jsonpath=…", "custom-columns=…"))
+    return click.option("-o", "--output", type=_OutputFormat(*extra), metavar=metavar, help=help)
 
 
 managed_fields_option = click.option(
@@ -80,31 +80,31 @@ managed_fields_option = click.option(
 def print_documents(
     documents: Iterable[Document], output: str, *, single: bool, managed: bool = False, headers: bool = True
 ) -> None:
-    """Print documents in a form of `-o`; unless a `single` one is meant, they are items of a List."""
-    found = list(documents)
+    """Print documents in a `-o` format. They are wrapped in a List unless a `single` object was requested."""
+    items = list(documents)
     output, _, template = output.partition("=")
     if output == "name":
-        for document in found:
+        for document in items:
             click.echo(label_of(document["apiVersion"], document["kind"], document["metadata"]["name"]))
         return
     if output == "custom-columns":
         from steersman_cli.formats.columns import table_of  # noqa: PLC0415 - seldom needed
 
-        print_rows(table_of(template, found, headers=headers))
+        print_rows(table_of(template, items, headers=headers))
         return
     if output in ("json", "yaml") and not managed:
-        found = [without_managers(document) for document in found]
-    whole = found[0] if single and len(found) == 1 else list_of(found)
+        items = [without_managers(document) for document in items]
+    root = items[0] if single and len(items) == 1 else list_of(items)
     if output == "json":
-        click.echo(msgspec.json.format(msgspec.json.encode(whole, order="sorted"), indent=4))
+        click.echo(msgspec.json.format(msgspec.json.encode(root, order="sorted"), indent=4))
     elif output == "yaml":
-        click.echo(yaml_text(whole), nl=False)
+        click.echo(yaml_text(root), nl=False)
     else:
-        click.echo(_by_template(output, template, whole), nl=False)
+        click.echo(_render_template(output, template, root), nl=False)
 
 
 def list_of(documents: Sequence[Document]) -> Document:
-    """Several objects as one, a v1 List."""
+    """Wrap objects in a v1 List."""
     return {"apiVersion": "v1", "items": list(documents), "kind": "List", "metadata": {"resourceVersion": ""}}
 
 
@@ -116,7 +116,7 @@ def without_managers(document: Document) -> Document:
     return {**document, "metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
 
 
-def _by_template(output: str, template: str, document: Document) -> str:
+def _render_template(output: str, template: str, document: Document) -> str:
     if output == "go-template":
         from steersman_cli.formats.gotemplate import GoTemplate, GoTemplateError  # noqa: PLC0415 - seldom needed
 
@@ -142,13 +142,13 @@ def _by_template(output: str, template: str, document: Document) -> str:
 
 
 class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
-    """YAML as Go writes it: long strings as blocks, and double quotes around what would be read as something else."""
+    """Writes YAML as Go does: multi-line strings as blocks, and double quotes for strings that look like other types."""
 
     def ignore_aliases(self, _data: Any) -> bool:
         return True
 
 
-def _text(dumper: Any, value: str) -> Any:
+def _represent_string(dumper: Any, value: str) -> Any:
     style = None
     if "\n" in value:
         style = "|"
@@ -161,7 +161,7 @@ def _text(dumper: Any, value: str) -> Any:
 
 _STRING: Final = "tag:yaml.org,2002:str"
 _TEXTS: Final = (_STRING, "tag:yaml.org,2002:yaml")  # the second: characters that are special only at a string's start
-_Dumper.add_representer(str, _text)
+_Dumper.add_representer(str, _represent_string)
 
 
 def yaml_text(document: Any) -> str:

@@ -13,44 +13,47 @@ METRICS: Final = "metrics.k8s.io/v1beta1/PersistentVolumeClaimMetrics"
 
 
 async def claim_usage(client: AsyncClient, namespace: str) -> dict[tuple[str, str], Document]:
-    """The claims of a namespace ("": of all) that pods use, by namespace and name; none without permission."""
+    """Return the usage of claims by namespace and name. The namespace "" means all namespaces.
+
+    The result is empty if the user may not read the metrics.
+    """
     try:
-        found = await client.list(METRICS, namespace)
+        listing = await client.list(METRICS, namespace)
     except ApiError as error:
         if error.reason in ("Forbidden", "NotFound"):  # an older cluster does not measure them
             return {}
         raise
-    return {(one["metadata"]["namespace"], one["metadata"]["name"]): one for one in found.items}
+    return {(claim["metadata"]["namespace"], claim["metadata"]["name"]): claim for claim in listing.items}
 
 
 def used_percentage(claim: Document) -> str:
-    """What is used of a claim's volume, rounded up as df does.
+    """Format a claim's usage as a percentage, rounded up as df does.
 
-    >>> share({"usedBytes": 3 << 30, "availableBytes": 7 << 30, "capacityBytes": 11 << 30, "enforced": True})
+    >>> used_percentage({"usedBytes": 3 << 30, "availableBytes": 7 << 30, "capacityBytes": 11 << 30, "enforced": True})
     '30%'
     """
     return f"{-(-claim['usedBytes'] * 100 // max(1, _size(claim)))}%"
 
 
 def _size(claim: Document) -> int:
-    """What a volume holds; a file system keeps a little of its capacity to itself."""
+    """Return a volume's usable size. A file system reserves some of its capacity."""
     size: int = claim["usedBytes"] + claim["availableBytes"] if claim["enforced"] else claim["capacityBytes"]
     return size
 
 
 def usage_text(claim: Document) -> str:
-    """The same for a description.
+    """Format a claim's usage for `describe`.
 
-    >>> sentence({"usedBytes": 3 << 30, "capacityBytes": 10 << 30, "enforced": False})
-    '3Gi of 10Gi (30%); this size is watched, not enforced'
+    >>> usage_text({"usedBytes": 3 << 30, "capacityBytes": 10 << 30, "enforced": False})
+    '3Gi of 10Gi (30%); this size is monitored but not enforced'
     """
     used, size = (quantity.render("storage", _rounded(number)) for number in (claim["usedBytes"], _size(claim)))
-    more = "" if claim["enforced"] else "; this size is monitored but not enforced"
-    return f"{used} of {size} ({used_percentage(claim)}){more}"
+    caveat = "" if claim["enforced"] else "; this size is monitored but not enforced"
+    return f"{used} of {size} ({used_percentage(claim)}){caveat}"
 
 
 def _rounded(size: int) -> int:
-    """In the largest unit that it has ten of, so that it is short to read."""
+    """Round up to the largest binary unit that fits at least eight times, so that the size prints briefly."""
     unit = 1 << max(0, (size.bit_length() - 4) // 10 * 10)
     return -(-size // unit) * unit
 
@@ -61,5 +64,5 @@ async def add_column(client: AsyncClient, namespace: str, table: Document) -> No
     table["columnDefinitions"].append({"name": "Used"})
     for row in table.get("rows") or ():
         metadata: dict[str, Any] = row["object"]["metadata"]
-        found = claims.get((metadata["namespace"], metadata["name"]))
-        row["cells"].append(used_percentage(found) if found is not None else "")
+        usage = claims.get((metadata["namespace"], metadata["name"]))
+        row["cells"].append(used_percentage(usage) if usage is not None else "")

@@ -5,9 +5,9 @@ r"""Go's text templates, as far as `-o go-template=…` needs them.
     {{index .data "user" | base64decode}}
     {{range $name, $value := .metadata.labels}}{{$name}}={{$value}} {{end}}
 
-Double braces hold a pipeline, whose value is written, or `if`, `range`, `with`, `else`, `end`, which control what
-follows. `{{-` and `-}}` take away the blanks beside them. What is not there is written as <no value>. Source of the
-rules: pkg.go.dev/text/template.
+Double braces contain a pipeline, whose value is printed, or one of the keywords `if`, `range`, `with`, `else` and `end`.
+`{{-` and `-}}` trim adjacent whitespace. A missing value prints as <no value>. The rules are those of
+pkg.go.dev/text/template.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from typing import Any, Final
 
 Scope = dict[str, Any]  # variables by their names; "" is the dot
 Evaluate = Callable[[Scope], Any]
-Token = tuple[str, str]  # what it is, and how it is written
+Token = tuple[str, str]  # kind and source text
 
-NOTHING: Final = object()  # what is not there, which is not null
+MISSING: Final = object()  # an absent value, as opposed to null
 BLOCKS: Final = ("if", "with", "range")
 _ACTION: Final = re.compile(r"\{\{(-(?=\s))?(.*?)((?<=\s)-)?\}\}", re.DOTALL)
 _TOKEN: Final = re.compile(
@@ -39,7 +39,7 @@ class GoTemplateError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A pipeline whose value is written, or kept under a name."""
+    """A pipeline whose value is printed, or assigned to the variable `name`."""
 
     value: Evaluate
     name: str = ""
@@ -60,11 +60,7 @@ Part = str | Action | Block
 
 
 class GoTemplate:
-    """A parsed template.
-
-    Raises:
-        GoTemplateError: it cannot be read.
-    """
+    """A parsed template. The constructor raises GoTemplateError for invalid syntax."""
 
     def __init__(self, text: str) -> None:
         self.parts, ending = _parts(_pieces(text))
@@ -72,8 +68,8 @@ class GoTemplate:
             raise GoTemplateError(f"unexpected {{{{{ending[0][1]}}}}}")
 
     def render(self, document: Any) -> str:
-        """The template with the document's values. Raises GoTemplateError."""
-        return "".join(_rendered(self.parts, {"": document, "$": document}))
+        """Apply the template to a document. Raises GoTemplateError."""
+        return "".join(_render(self.parts, {"": document, "$": document}))
 
 
 def text_of(value: Any) -> str:
@@ -92,82 +88,82 @@ def text_of(value: Any) -> str:
     return "<no value>"
 
 
-# --- writing ---
+# --- rendering ---
 
 
-def _rendered(parts: Sequence[Part], scope: Scope) -> Iterator[str]:
+def _render(parts: Sequence[Part], scope: Scope) -> Iterator[str]:
     for part in parts:
         match part:
             case str():
                 yield part
             case Action(value, name):
-                found = value(scope)
+                result = value(scope)
                 if name:
-                    scope[name] = found
+                    scope[name] = result
                 else:
-                    yield text_of(found)
+                    yield text_of(result)
             case Block("range"):
-                yield from _ranged(part, scope)
+                yield from _render_range(part, scope)
             case Block(word, names, value, body, otherwise):
-                found = value(scope)
-                if _true(found):
-                    dot = {"": found} if word == "with" else {}
-                    yield from _rendered(body, {**scope, **dict.fromkeys(names, found), **dot})
+                result = value(scope)
+                if _is_truthy(result):
+                    dot = {"": result} if word == "with" else {}
+                    yield from _render(body, {**scope, **dict.fromkeys(names, result), **dot})
                 else:
-                    yield from _rendered(otherwise, {**scope})
+                    yield from _render(otherwise, {**scope})
 
 
-def _ranged(block: Block, scope: Scope) -> Iterator[str]:
-    found = block.value(scope)
-    if isinstance(found, dict):
-        items: list[tuple[Any, Any]] = sorted(found.items())
-    elif isinstance(found, list):
-        items = list(enumerate(found))
-    elif found is NOTHING or found is None:
+def _render_range(block: Block, scope: Scope) -> Iterator[str]:
+    collection = block.value(scope)
+    if isinstance(collection, dict):
+        items: list[tuple[Any, Any]] = sorted(collection.items())
+    elif isinstance(collection, list):
+        items = list(enumerate(collection))
+    elif collection is MISSING or collection is None:
         items = []
     else:
-        raise GoTemplateError(f"range can't iterate over {text_of(found)}")
+        raise GoTemplateError(f"range can't iterate over {text_of(collection)}")
     for item in items:
-        values = item if len(block.names) == 2 else item[1:]  # one name is the value's
-        yield from _rendered(block.body, {**scope, "": item[1], **dict(zip(block.names, values, strict=False))})
+        values = item if len(block.names) == 2 else item[1:]  # a single variable gets the value
+        yield from _render(block.body, {**scope, "": item[1], **dict(zip(block.names, values, strict=False))})
     if not items:
-        yield from _rendered(block.otherwise, {**scope})
+        yield from _render(block.otherwise, {**scope})
 
 
-def _true(value: Any) -> bool:
-    return value is not NOTHING and bool(value)
+def _is_truthy(value: Any) -> bool:
+    return value is not MISSING and bool(value)
 
 
-# --- reading ---
+# --- parsing ---
 
 
 def _pieces(text: str) -> Iterator[str | list[Token]]:
-    """Text, and the tokens of each action."""
-    at, trim = 0, False
-    while match := _ACTION.search(text, at):
-        before = text[at : match.start()]
+    """Split a template into literal text and the tokens of each action."""
+    position, trim = 0, False
+    while match := _ACTION.search(text, position):
+        before = text[position : match.start()]
         before = before.lstrip() if trim else before
         yield before.rstrip() if match[1] else before
-        trim, at = bool(match[3]), match.end()
+        trim, position = bool(match[3]), match.end()
         if not match[2].strip().startswith("/*"):
             yield _tokens(match[2].strip())
-    if "{{" in text[at:]:
+    if "{{" in text[position:]:
         raise GoTemplateError("unclosed action")
-    yield text[at:].lstrip() if trim else text[at:]
+    yield text[position:].lstrip() if trim else text[position:]
 
 
 def _tokens(text: str) -> list[Token]:
-    found, at = [], 0
-    while at < len(text):
-        match = _TOKEN.match(text, at)
+    tokens, position = [], 0
+    while position < len(text):
+        match = _TOKEN.match(text, position)
         if match is None:
-            raise GoTemplateError(f"unexpected {text[at]!r} in {{{{{text}}}}}")
-        found.append((str(match.lastgroup), match[0]))
-        at = match.end()
-        at += len(text[at:]) - len(text[at:].lstrip())
-    if not found:
+            raise GoTemplateError(f"unexpected {text[position]!r} in {{{{{text}}}}}")
+        tokens.append((str(match.lastgroup), match[0]))
+        position = match.end()
+        position += len(text[position:]) - len(text[position:].lstrip())
+    if not tokens:
         raise GoTemplateError("missing value for command")
-    return found
+    return tokens
 
 
 def _parts(pieces: Iterator[str | list[Token]]) -> tuple[tuple[Part, ...], list[Token]]:
@@ -181,13 +177,13 @@ def _parts(pieces: Iterator[str | list[Token]]) -> tuple[tuple[Part, ...], list[
         elif piece[0] in (("word", "else"), ("word", "end")):
             return tuple(parts), piece
         else:
-            names, tokens = _assigned(piece)
+            names, tokens = _split_assignment(piece)
             parts.append(Action(_pipeline(tokens), *names))
     return tuple(parts), []
 
 
 def _block(action: list[Token], pieces: Iterator[str | list[Token]]) -> Block:
-    names, tokens = _assigned(action[1:])
+    names, tokens = _split_assignment(action[1:])
     body, ending = _parts(pieces)
     otherwise: tuple[Part, ...] = ()
     if len(ending) > 1:  # {{else if …}} has its {{end}} in common with this block
@@ -199,8 +195,8 @@ def _block(action: list[Token], pieces: Iterator[str | list[Token]]) -> Block:
     return Block(action[0][1], names, _pipeline(tokens), body, otherwise)
 
 
-def _assigned(tokens: list[Token]) -> tuple[tuple[str, ...], list[Token]]:
-    """`$a := …` or `$key, $value := …`: the names, and what they stand for."""
+def _split_assignment(tokens: list[Token]) -> tuple[tuple[str, ...], list[Token]]:
+    """Split `$a := …` or `$key, $value := …` into the variable names and the pipeline's tokens."""
     signs = [text for _, text in tokens[:4]]
     for length in (1, 3):
         if len(signs) > length and signs[length] in (":=", "=") and signs[0].startswith("$"):
@@ -209,7 +205,7 @@ def _assigned(tokens: list[Token]) -> tuple[tuple[str, ...], list[Token]]:
 
 
 def _pipeline(tokens: list[Token]) -> Evaluate:
-    """Commands with | between: each gets the value of the one before as its last argument."""
+    """Parse commands joined by `|`. Each gets the previous command's value as its last argument."""
     rest = list(tokens)
     value = _command(rest, None)
     while rest and rest[0] == ("sign", "|"):
@@ -220,8 +216,8 @@ def _pipeline(tokens: list[Token]) -> Evaluate:
     return value
 
 
-def _command(rest: list[Token], before: Evaluate | None) -> Evaluate:
-    """One operand, or a function and its arguments; takes their tokens away."""
+def _command(rest: list[Token], piped: Evaluate | None) -> Evaluate:
+    """Parse an operand or a function call, and remove its tokens from `rest`."""
     if not rest:
         raise GoTemplateError("missing value for command")
     name = rest[0][1] if rest[0][0] == "word" and rest[0][1] not in _CONSTANTS else ""
@@ -230,8 +226,8 @@ def _command(rest: list[Token], before: Evaluate | None) -> Evaluate:
     arguments: list[Evaluate] = []
     while rest and rest[0] not in (("sign", "|"), ("sign", ")")):
         arguments.append(_operand(rest))
-    if before is not None:
-        arguments.append(before)
+    if piped is not None:
+        arguments.append(piped)
     if name:
         function = FUNCTIONS.get(name)
         if function is None:
@@ -253,7 +249,7 @@ def _operand(rest: list[Token]) -> Evaluate:
             raise GoTemplateError("unclosed left paren")
         if rest and rest[0][0] == "path" and len(rest[0][1]) > 1 and rest[0][1].startswith("."):
             # As in `(index .items 0).metadata`.
-            return _below(inner, rest.pop(0)[1])
+            return _field_access(inner, rest.pop(0)[1])
         return inner
     if kind == "text":
         constant: Any = text[1:-1]
@@ -270,7 +266,7 @@ def _operand(rest: list[Token]) -> Evaluate:
     if kind != "path":
         raise GoTemplateError(f"unexpected {text!r} in operand")
     name = text.partition(".")[0]
-    return _below(lambda scope: _variable(scope, name), text[len(name) :])
+    return _field_access(lambda scope: _variable(scope, name), text[len(name) :])
 
 
 def _variable(scope: Scope, name: str) -> Any:
@@ -279,19 +275,19 @@ def _variable(scope: Scope, name: str) -> Any:
     return scope[name]
 
 
-def _below(value: Evaluate, path: str) -> Evaluate:
-    """The field that a path like `.metadata.name` leads to."""
+def _field_access(value: Evaluate, path: str) -> Evaluate:
+    """Return an evaluator that follows a path such as `.metadata.name` from `value`."""
     names = [name for name in path.split(".") if name]
 
     def evaluate(scope: Scope) -> Any:
-        found = value(scope)
+        current = value(scope)
         for name in names:
-            if found is NOTHING or found is None:
-                return NOTHING
-            if not isinstance(found, dict):
+            if current is MISSING or current is None:
+                return MISSING
+            if not isinstance(current, dict):
                 raise GoTemplateError(f"can't evaluate field {name} in type interface {{}}")
-            found = found.get(name, NOTHING)
-        return found
+            current = current.get(name, MISSING)
+        return current
 
     return evaluate
 
@@ -301,10 +297,10 @@ def _below(value: Evaluate, path: str) -> Evaluate:
 
 def _index(value: Any, *keys: Any) -> Any:
     for key in keys:
-        if value is NOTHING or value is None:
+        if value is MISSING or value is None:
             raise GoTemplateError("error calling index: index of untyped nil")
         if isinstance(value, dict):
-            value = value.get(key, NOTHING)
+            value = value.get(key, MISSING)
         elif isinstance(value, list | str) and isinstance(key, int) and 0 <= key < len(value):
             value = value[key]
         else:
@@ -314,7 +310,7 @@ def _index(value: Any, *keys: Any) -> Any:
 
 def _exists(value: Any, *keys: Any) -> bool:
     try:
-        return _index(value, *keys) is not NOTHING
+        return _index(value, *keys) is not MISSING
     except GoTemplateError:
         return False
 
@@ -325,20 +321,20 @@ def _length(value: Any) -> int:
     return len(value)
 
 
-def _decoded(value: Any) -> str:
+def _base64_decode(value: Any) -> str:
     try:
         return base64.b64decode(value, validate=True).decode(errors="replace")
     except (ValueError, TypeError):
         raise GoTemplateError(f"error calling base64decode: {text_of(value)} is not base64") from None
 
 
-def _formatted(template: str, *values: Any) -> str:
+def _printf(template: str, *values: Any) -> str:
     rest = iter(values)
 
     def fill(match: re.Match[str]) -> str:
         if match[2] == "%":
             return "%"
-        value = next(rest, NOTHING)
+        value = next(rest, MISSING)
         if match[2] in "dfx" and isinstance(value, int | float):
             return f"%{match[1]}{match[2]}" % value
         text = text_of(value)
@@ -347,15 +343,15 @@ def _formatted(template: str, *values: Any) -> str:
     return re.sub(r"%([-+ 0]*\d*(?:\.\d+)?)([vsdqftx%])", fill, template)
 
 
-def _chosen(*values: Any, until: bool) -> Any:
-    """The first value that is true (`until`) or not, else the last."""
-    return next((value for value in values if _true(value) is until), values[-1])
+def _first_or_last(*values: Any, truthy: bool) -> Any:
+    """Return the first value whose truth equals `truthy`, or else the last value."""
+    return next((value for value in values if _is_truthy(value) is truthy), values[-1])
 
 
-def _compared(test: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
-    def compare(one: Any, other: Any) -> bool:
+def _comparison(test: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
+    def compare(left: Any, right: Any) -> bool:
         try:
-            return test(one, other)
+            return test(left, right)
         except TypeError:
             raise GoTemplateError("incompatible types for comparison") from None
 
@@ -364,20 +360,20 @@ def _compared(test: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
 
 _CONSTANTS: Final[Mapping[str, Any]] = {"true": True, "false": False, "nil": None}
 FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
-    "and": lambda *values: _chosen(*values, until=False),
-    "or": lambda *values: _chosen(*values, until=True),
-    "not": lambda value: not _true(value),
-    "eq": lambda one, *others: one in others,
+    "and": lambda *values: _first_or_last(*values, truthy=False),
+    "or": lambda *values: _first_or_last(*values, truthy=True),
+    "not": lambda value: not _is_truthy(value),
+    "eq": lambda left, *others: left in others,
     "ne": operator.ne,
-    "lt": _compared(operator.lt),
-    "le": _compared(operator.le),
-    "gt": _compared(operator.gt),
-    "ge": _compared(operator.ge),
+    "lt": _comparison(operator.lt),
+    "le": _comparison(operator.le),
+    "gt": _comparison(operator.gt),
+    "ge": _comparison(operator.ge),
     "len": _length,
     "index": _index,
     "exists": _exists,
-    "base64decode": _decoded,
+    "base64decode": _base64_decode,
     "print": lambda *values: "".join(map(text_of, values)),
     "println": lambda *values: " ".join(map(text_of, values)) + "\n",
-    "printf": _formatted,
+    "printf": _printf,
 }

@@ -54,10 +54,10 @@ def read_manifests(files: Sequence[str], *, recursive: bool = False) -> list[Man
     """
     if not files:
         raise click.ClickException("must specify -f: a FILE, a DIRECTORY, a URL, or - for standard input")
-    found = [manifest for name in files for manifest in _read_source(name, recursive=recursive)]
-    if not found:
+    manifests = [manifest for name in files for manifest in _read_source(name, recursive=recursive)]
+    if not manifests:
         raise click.ClickException(f"no objects passed to {click.get_current_context().command.name}")
-    return found
+    return manifests
 
 
 def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
@@ -77,19 +77,19 @@ def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
         )
         if not paths:
             raise click.ClickException(f"error reading [{name}]: recognized file extensions are [{' '.join(SUFFIXES)}]")
-    for each in paths:
-        with _naming_source(str(each)):
-            text = read_text(each)
-        yield from parse_manifests(str(each), text)
+    for file in paths:
+        with _naming_source(str(file)):
+            text = read_text(file)
+        yield from parse_manifests(str(file), text)
 
 
 def _fetched(url: str) -> str:
-    from http.client import HTTPException  # noqa: PLC0415 - they take long to load, and few need them
+    from http.client import HTTPException  # noqa: PLC0415 - slow to import, and seldom needed
     from urllib.error import HTTPError  # noqa: PLC0415
     from urllib.request import urlopen  # noqa: PLC0415
 
     try:
-        with urlopen(url, timeout=URL_TIMEOUT_S) as answer:  # noqa: S310 - http and https alone come here
+        with urlopen(url, timeout=URL_TIMEOUT_S) as answer:  # noqa: S310 - the caller passes only http and https
             return _decoded(url, answer.read(SIZE_LIMIT + 1))
     except HTTPError as error:
         raise click.ClickException(
@@ -117,20 +117,20 @@ def _decoded(source: str, data: bytes) -> str:
 
 def parse_manifests(source: str, text: str) -> Iterable[Manifest]:
     """The objects in a manifest's text. Raises click.ClickException."""
-    repeated: list[str] = []
+    duplicate_keys: list[str] = []
     with _naming_source(source):
-        found = flattened(parsed_text(text, repeated))
-    print_warnings(f"{source}: {one}" for one in repeated)
-    for document in found:
+        documents = flattened(parsed_text(text, duplicate_keys))
+    print_warnings(f"{source}: {warning}" for warning in duplicate_keys)
+    for document in documents:
         for field in ("kind", "apiVersion"):
             if not isinstance(document.get(field), str):
                 raise click.ClickException(f"error validating {source}: {field} not set")
         _check_metadata(source, document)
-    return [Manifest(document, source) for document in found]
+    return [Manifest(document, source) for document in documents]
 
 
 def _check_metadata(source: str, document: dict[str, Any]) -> None:
-    """Refuse metadata in which no name or labels can be looked up. Raises click.ClickException."""
+    """Raise click.ClickException if the metadata, labels or annotations are not mappings."""
     metadata = document.get("metadata")
     parts = {"metadata": metadata}
     if isinstance(metadata, dict):
@@ -143,34 +143,34 @@ def _check_metadata(source: str, document: dict[str, Any]) -> None:
             )
 
 
-async def targets_of(session: Session, client: AsyncClient, found: Iterable[Manifest]) -> list[tuple[Target, str]]:
+async def targets_of(session: Session, client: AsyncClient, manifests: Iterable[Manifest]) -> list[tuple[Target, str]]:
     """The stored objects that manifests refer to, each with its namespace.
 
     Raises:
         click.ClickException: the cluster has no such kind.
     """
-    meant = []
-    for manifest in found:
+    targets = []
+    for manifest in manifests:
         kind, version = manifest.document["kind"], manifest.document["apiVersion"]
-        spelt = ""
+        suggestion = ""
         stated = (manifest.document.get("metadata") or {}).get("namespace", "")
         for info in await session.kinds(client):
             if (info.kind, info.api_version) == (kind, version):
                 namespace = (stated or session.namespace) if info.namespaced else ""
-                meant.append((Target(info, (manifest.name,)), namespace))
+                targets.append((Target(info, (manifest.name,)), namespace))
                 break
             if (info.kind.lower(), info.api_version) == (kind.lower(), version):
-                spelt = f": did you mean {info.kind}?"
+                suggestion = f": did you mean {info.kind}?"
         else:
             raise click.ClickException(
                 f'resource mapping not found for name: "{manifest.name}" namespace: "{stated}" from "{manifest.source}": '
-                f'no matches for kind "{kind}" in version "{version}"{spelt or INSTALL_CRDS_HINT}'
+                f'no matches for kind "{kind}" in version "{version}"{suggestion or INSTALL_CRDS_HINT}'
             )
-    return meant
+    return targets
 
 
 def check_namespace(session: Session, document: dict[str, Any]) -> None:
-    """Refuse an object of another namespace than the command line's. Raises click.ClickException."""
+    """Raise click.ClickException if an object's namespace conflicts with --namespace."""
     stated = (document.get("metadata") or {}).get("namespace")
     if stated and session.explicit_namespace and session.namespace != stated:
         raise click.ClickException(

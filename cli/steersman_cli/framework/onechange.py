@@ -59,7 +59,7 @@ def _options(request: Any) -> Iterator[pb.WriteOptions]:
 def first_written_revision(answer: Any) -> int:
     """The revision of the first write in a response; 0: nothing was written."""
     if isinstance(answer, pb.BatchResponse):
-        return next((found for one in answer.results if (found := first_written_revision(one.response))), 0)
+        return next((revision for result in answer.results if (revision := first_written_revision(result.response))), 0)
     if isinstance(answer, pb.WriteResponse) and answer.outcome in WRITE_OUTCOMES:
         return answer.object.revision
     return 0

@@ -20,11 +20,11 @@ def list_option(*names: str, text: str, **options: Any) -> Callable[[F], F]:
 
 
 def parse_pairs(text: str, expected: str = "string=string") -> dict[str, str]:
-    """`a=b,c=d` as a mapping. Raises click.ClickException."""
-    found = {}
+    """Parse `a=b,c=d` into a mapping. Raises click.ClickException."""
+    pairs = {}
     for pair in filter(None, text.split(",")):
         key, equals, value = pair.partition("=")
         if not equals:
             raise click.ClickException(f"malformed pair {pair!r}, expect {expected}")
-        found[key] = value
-    return found
+        pairs[key] = value
+    return pairs

@@ -18,16 +18,16 @@ from steersman_common.terminal import CELL_ESCAPES, printable
 def rows_of(table: dict[str, Any], *, wide: bool, headers: bool, namespaces: bool) -> list[list[str]]:
     """The cells of a meta.k8s.io/v1 Table; columns of priority above 0 only when `wide`."""
     columns = [i for i, column in enumerate(table["columnDefinitions"]) if wide or not column.get("priority")]
-    found: list[list[str]] = []
+    rows: list[list[str]] = []
     if headers:
-        head = [str(table["columnDefinitions"][i]["name"]).upper() for i in columns]
-        found.append(["NAMESPACE", *head] if namespaces else head)
+        titles = [str(table["columnDefinitions"][i]["name"]).upper() for i in columns]
+        rows.append(["NAMESPACE", *titles] if namespaces else titles)
     for row in table.get("rows", ()):
         cells = [_cell(row["cells"][i]) for i in columns]
         if namespaces:
             cells.insert(0, row.get("object", {}).get("metadata", {}).get("namespace", ""))
-        found.append(cells)
-    return found
+        rows.append(cells)
+    return rows
 
 
 def _cell(value: Any) -> str:
@@ -37,7 +37,7 @@ def _cell(value: Any) -> str:
 def aligned(rows: Sequence[Sequence[str]], gap: int = 3, widths: list[int] | None = None) -> list[str]:
     """Lines with columns padded to their widest cell, `gap` spaces apart.
 
-    `widths`, when given, are the least widths, and grow with these rows: for tables that are printed row by row.
+    `widths` holds minimum column widths, and is updated in place. Pass it when printing a table row by row.
     """
     if not rows:
         return []
@@ -61,12 +61,11 @@ format_option = click.option(
 
 
 def print_json(document: Any) -> None:
-    """A document as JSON, for programs."""
     click.echo(json.dumps(document, indent=2))
 
 
 def print_line(text: str, *, err: bool = False) -> None:
-    """Print a line for people to read; `err`: to standard error."""
+    """Print a line with control characters escaped. With `err`, print it to standard error."""
     click.echo(printable(text), err=err)
 
 

@@ -24,7 +24,7 @@ CONNECT_TIMEOUT_S = 5.0
 
 @dataclass(slots=True)
 class Session:
-    """One invocation: global options, and the kinds that the cluster serves once they were asked for."""
+    """The global options of one invocation, and a cache of the kinds that the cluster serves."""
 
     cluster: str = ""
     namespace: str = ""
@@ -56,32 +56,31 @@ class Session:
         return AsyncClient(transport, namespace=self.namespace, field_manager=FIELD_MANAGER, lossless=False)
 
     async def kinds(self, client: AsyncClient) -> list[pb.KindInfo]:
-        """The served kinds, asked for once."""
+        """Return the served kinds. The result is cached."""
         if not self._kinds:
             self._kinds = list(await client.kinds(timeout=self.timeout))
         return self._kinds
 
     async def kind(self, client: AsyncClient, name: str, api_version: str = "") -> pb.KindInfo:
-        """The kind that a user means by plural, singular, short name or Kind, each also as NAME.GROUP and
-        NAME.VERSION.GROUP; of one version where it is given.
+        """Resolve a plural, singular, short name or Kind, optionally written as NAME.GROUP or NAME.VERSION.GROUP.
 
         Raises:
-            click.ClickException: there is none.
+            click.ClickException: the cluster has no such kind, or not in the requested `api_version`.
         """
-        wanted, _, rest = name.lower().partition(".")
+        resource, _, rest = name.lower().partition(".")
         version, _, versioned_group = rest.partition(".")
         for info in await self.kinds(client):
-            group, _, its_version = info.api_version.rpartition("/")
-            if wanted not in {info.plural, info.singular, info.kind.lower(), *info.short_names}:
+            group, _, served_version = info.api_version.rpartition("/")
+            if resource not in {info.plural, info.singular, info.kind.lower(), *info.short_names}:
                 continue
             if api_version and info.api_version != api_version:
                 continue
             if not rest or rest == group or group.startswith(f"{rest}."):
                 return info
-            if version == its_version and versioned_group in (group, ""):
+            if version == served_version and versioned_group in (group, ""):
                 return info
-        of_version = f" in {api_version}" if api_version else ""
-        raise click.ClickException(f'the server doesn\'t have a resource type "{name}"{of_version}')
+        suffix = f" in {api_version}" if api_version else ""
+        raise click.ClickException(f'the server doesn\'t have a resource type "{name}"{suffix}')
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,13 +141,13 @@ async def targets(session: Session, client: AsyncClient, words: Sequence[str]) -
                 "there is no need to specify a resource type as a separate argument when passing arguments in resource/name form "
                 f"(e.g. '{program()} get resource/<resource_name>' instead of '{program()} get resource resource/<resource_name>'"
             )
-        found = []
+        selected = []
         for word in words:
             kind, _, name = word.partition("/")
             if not kind or not name or "/" in name:
                 raise click.ClickException("arguments in resource/name form must have a single resource and name")
-            found.append(Target(await session.kind(client, kind), (name,)))
-        return found
+            selected.append(Target(await session.kind(client, kind), (name,)))
+        return selected
     names = tuple(words[1:])
     result = []
     for word in filter(None, words[0].split(",")):
@@ -171,8 +170,8 @@ def namespace_for(info: pb.KindInfo, session: Session, *, everywhere: bool = Fal
 
 async def single_target(session: Session, client: AsyncClient, words: Sequence[str]) -> tuple[Target, str]:
     """Exactly one object: `deploy/web` or `deploy web`."""
-    found = await targets(session, client, words)
-    names = [(target, name) for target in found for name in target.names]
+    selected = await targets(session, client, words)
+    names = [(target, name) for target in selected for name in target.names]
     if len(names) != 1:
         raise click.UsageError("specify exactly one object, such as `deploy/web` or `deploy web`")
     return names[0]

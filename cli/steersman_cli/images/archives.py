@@ -1,10 +1,10 @@
 """Reads and writes image archives, such as those of `docker save`, `podman save` and `skopeo copy`.
 
     manifest.json            docker-archive: names, configuration and layers of each image
-    index.json, blobs/       OCI layout: a folder, or an archive of one
+    index.json, blobs/       OCI layout: a directory, or an archive of it
 
-Archives may be compressed (gzip, bzip2, xz, zstd) and come from a pipe. Layers stay as they are, compressed or not. A
-written archive is both forms in one, which Docker, Podman and containerd read.
+Archives may be compressed (gzip, bzip2, xz, zstd) and may come from a pipe. Layers keep their compression. Written
+archives contain both formats, so Docker, Podman and containerd can all read them.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ NAME_ANNOTATIONS: Final = ("io.containerd.image.name", "org.opencontainers.image
 PACKED: Final = {b"\x1f\x8b": "+gzip", b"\x28\xb5\x2f\xfd": "+zstd"}
 _DOCUMENT_LIMIT: Final = 16 << 20  # bytes of a manifest or a configuration; registries accept 4 MiB
 _DOCUMENTS_LIMIT: Final = 256 << 20  # bytes of all manifests that are read
-_DOCUMENT_COST: Final = 16 << 10  # what a small manifest counts as
+_DOCUMENT_COST: Final = 16 << 10  # the minimum that each manifest counts towards that limit
 PIECE: Final = 1 << 20
 
 
@@ -54,11 +54,11 @@ class Blob:
 
 @dataclass(frozen=True, slots=True)
 class Image:
-    """One image of a file.
+    """One image in an archive.
 
     Attributes:
-        names: those that the file gives it.
-        manifests: (media type, bytes), those of single platforms before the index that names them; the last is the image.
+        names: the image's names in the archive.
+        manifests: (media type, bytes) pairs. Platform manifests precede their index, so the top-level manifest is last.
     """
 
     names: tuple[Reference, ...]
@@ -72,18 +72,18 @@ class Archive:
     def __init__(self, root: Path | tarfile.TarFile) -> None:
         self._root = root
         self._documents_size = 0
-        self._blobs: dict[str, Blob] = {}  # by place: those that were hashed
-        names = [] if isinstance(root, Path) else root.getmembers()
-        if sum(member.size for member in names if member.issparse()) > expansion.ALWAYS_ALLOWED:
+        self._blobs: dict[str, Blob] = {}  # already hashed, by path
+        members = [] if isinstance(root, Path) else root.getmembers()
+        if sum(member.size for member in members if member.issparse()) > expansion.ALWAYS_ALLOWED:
             raise ArchiveError(f"its sparse files expand to more than {expansion.ALWAYS_ALLOWED >> 20} MiB")
-        self._members = {member.name.removeprefix("./").rstrip("/"): member for member in names}
+        self._members = {member.name.removeprefix("./").rstrip("/"): member for member in members}
 
     def has(self, place: str) -> bool:
-        """Whether there is such a file."""
+        """Whether the archive has a file at this path."""
         return (self._root / place).is_file() if isinstance(self._root, Path) else place in self._members
 
     def open(self, place: str) -> IO[bytes]:
-        """A file in it. Raises ArchiveError."""
+        """Open a file in the archive. Raises ArchiveError."""
         try:
             if isinstance(self._root, Path):
                 return (self._root / place).open("rb")
@@ -97,18 +97,18 @@ class Archive:
         return file
 
     def read(self, place: str) -> Any:
-        """A JSON file in it. Raises ArchiveError."""
+        """Parse a JSON file in the archive. Raises ArchiveError."""
         try:
             return json.loads(self._document(place))
         except (ValueError, RecursionError) as error:
             raise ArchiveError(f"its {place} is corrupt: {error}") from None
 
-    def _document(self, place: str) -> bytes:
+    def _document(self, path: str) -> bytes:
         """The bytes of a manifest. Every read counts, because indexes can name each other many times over."""
-        with self.open(place) as file:
+        with self.open(path) as file:
             data = file.read(_DOCUMENT_LIMIT + 1)
         if len(data) > _DOCUMENT_LIMIT:
-            raise ArchiveError(f"its {place} exceeds the manifest size limit of {_DOCUMENT_LIMIT >> 20} MiB")
+            raise ArchiveError(f"its {path} exceeds the manifest size limit of {_DOCUMENT_LIMIT >> 20} MiB")
         self._documents_size += max(len(data), _DOCUMENT_COST)
         if self._documents_size > _DOCUMENTS_LIMIT:
             raise ArchiveError("its indexes refer to too many manifests: save fewer images in one archive")
@@ -123,30 +123,30 @@ class Archive:
     def images(self) -> list[Image]:
         """List the images in the archive. Raises ArchiveError."""
         try:
-            found: list[Image] = []
+            images: list[Image] = []
             if self.has("index.json"):
-                found = [self._oci_image(entry) for entry in self.read("index.json")["manifests"]]
-            if self.has("manifest.json") and not (found and all(image.names for image in found)):
-                found = [self._docker_image(entry) for entry in self.read("manifest.json")]
-            if found:
-                return found
+                images = [self._oci_image(entry) for entry in self.read("index.json")["manifests"]]
+            if self.has("manifest.json") and not (images and all(image.names for image in images)):
+                images = [self._docker_image(entry) for entry in self.read("manifest.json")]
+            if images:
+                return images
         except (KeyError, TypeError, AttributeError, RecursionError) as error:
             raise ArchiveError(f"its manifest is malformed: {error!r}") from None
         raise ArchiveError(
             "it contains no image: there is neither a manifest.json (docker save) nor an index.json (OCI layout)"
             + (
                 ". It looks like a file system from `docker export`: use `docker save` instead"
-                if self._is_root()
+                if self._is_root_filesystem()
                 else ""
             )
         )
 
-    def _is_root(self) -> bool:
+    def _is_root_filesystem(self) -> bool:
         return any(name.startswith(("etc/", "usr/")) for name in self._members)
 
     def _docker_image(self, entry: dict[str, Any]) -> Image:
         config = self._hashed(entry["Config"])
-        layers = [self._hashed(place) for place in entry["Layers"]]
+        layers = [self._hashed(path) for path in entry["Layers"]]
         document = {
             "schemaVersion": 2,
             "mediaType": OCI_MANIFEST,
@@ -156,15 +156,15 @@ class Archive:
         names = tuple(reference.parse(tag) for tag in entry.get("RepoTags") or ())
         return Image(names, (config, *layers), ((OCI_MANIFEST, json.dumps(document).encode()),))
 
-    def _hashed(self, place: str) -> Blob:
-        if place in self._blobs:
-            return self._blobs[place]
+    def _hashed(self, path: str) -> Blob:
+        if path in self._blobs:
+            return self._blobs[path]
         digest, size = hashlib.sha256(), 0
-        with self.open(place) as file:
+        with self.open(path) as file:
             while piece := file.read(PIECE):
                 digest.update(piece)
                 size += len(piece)
-        return self._blobs.setdefault(place, Blob(f"sha256:{digest.hexdigest()}", size, place))
+        return self._blobs.setdefault(path, Blob(f"sha256:{digest.hexdigest()}", size, path))
 
     def _layer_type(self, blob: Blob) -> str:
         with self.open(blob.place) as file:
@@ -172,26 +172,27 @@ class Archive:
         return LAYER + next((suffix for magic, suffix in PACKED.items() if start.startswith(magic)), "")
 
     def _oci_image(self, entry: dict[str, Any]) -> Image:
-        blobs, manifests = self._walked(entry)
+        blobs, manifests = self._collect_contents(entry)
         annotations = entry.get("annotations") or {}
-        written = next((annotations[key] for key in NAME_ANNOTATIONS if annotations.get(key)), "")
-        is_name = "/" in written or ":" in written  # skopeo writes a tag alone, which names no image
-        return Image((reference.parse(written),) if is_name else (), tuple(blobs), tuple(manifests))
+        name = next((annotations[key] for key in NAME_ANNOTATIONS if annotations.get(key)), "")
+        is_name = "/" in name or ":" in name  # skopeo writes a tag alone, which names no image
+        return Image((reference.parse(name),) if is_name else (), tuple(blobs), tuple(manifests))
 
-    def _walked(self, descriptor: dict[str, Any]) -> tuple[list[Blob], list[tuple[str, bytes]]]:
-        """The blobs and manifests of an image. Of an index, those of the platforms that were saved completely."""
-        data = self._document(_place(descriptor["digest"]))
+    def _collect_contents(self, descriptor: dict[str, Any]) -> tuple[list[Blob], list[tuple[str, bytes]]]:
+        """Return an image's blobs and manifests. For an index, include only the platforms that were saved completely."""
+        data = self._document(_blob_path(descriptor["digest"]))
         document = json.loads(data)
         media_type = document.get("mediaType") or descriptor["mediaType"]
         blobs = [
-            Blob(part["digest"], part["size"], _place(part["digest"])) for part in image_manifests.parts_of(document)
+            Blob(part["digest"], part["size"], _blob_path(part["digest"]))
+            for part in image_manifests.parts_of(document)
         ]
         manifests: list[tuple[str, bytes]] = []
         if media_type in INDEXES:
             for entry in filter(self._is_complete, document["manifests"]):
-                below = self._walked(entry)
-                blobs += below[0]
-                manifests += below[1]
+                child = self._collect_contents(entry)
+                blobs += child[0]
+                manifests += child[1]
             if not manifests:
                 raise ArchiveError(
                     "it contains an index, but no layers for any platform: pull the image before saving it"
@@ -199,16 +200,16 @@ class Archive:
         return list(dict.fromkeys(blobs)), [*manifests, (media_type, data)]
 
     def _is_complete(self, descriptor: dict[str, Any]) -> bool:
-        """Whether a manifest is there with all its blobs, or an index with at least one such manifest."""
-        if not self.has(_place(descriptor["digest"])):
+        """Whether the archive has a manifest with all its blobs, or an index with at least one such manifest."""
+        if not self.has(_blob_path(descriptor["digest"])):
             return False
-        document = self.read(_place(descriptor["digest"]))
+        document = self.read(_blob_path(descriptor["digest"]))
         if "manifests" in document:
             return any(map(self._is_complete, document["manifests"]))
-        return all(self.has(_place(part["digest"])) for part in image_manifests.parts_of(document))
+        return all(self.has(_blob_path(part["digest"])) for part in image_manifests.parts_of(document))
 
 
-def _place(digest: str) -> str:
+def _blob_path(digest: str) -> str:
     return f"blobs/{digest.replace(':', '/')}"
 
 
@@ -248,31 +249,31 @@ class ArchiveWriter:
         """Add a blob, unless it is already in the archive."""
         if digest not in self._written:
             self._written.add(digest)
-            self._put(_place(digest), size, content)
+            self._put(_blob_path(digest), size, content)
 
     def has(self, digest: str) -> bool:
         """Whether a blob has already been added."""
         return digest in self._written
 
     def name(self, image: Reference, media_type: str, digest: str, size: int, own: dict[str, Any] | None) -> None:
-        """Say what an image is: its manifest, which was added, and `own`, the manifest of one platform."""
+        """Name an image whose manifest was already added. `own` is the single-platform manifest for Docker's format."""
         annotations = {"io.containerd.image.name": str(image), "org.opencontainers.image.ref.name": image.tag}
         self._index.append({"mediaType": media_type, "digest": digest, "size": size, "annotations": annotations})
         if own is not None:
-            layers = [_place(layer["digest"]) for layer in own["layers"]]
-            config = _place(own["config"]["digest"])
+            layers = [_blob_path(layer["digest"]) for layer in own["layers"]]
+            config = _blob_path(own["config"]["digest"])
             self._docker.append({"Config": config, "RepoTags": [image.familiar], "Layers": layers})
 
     def finish(self) -> None:
-        """Write the lists that make it an archive of images."""
+        """Write the index files and close the archive."""
         index = {"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": self._index}
-        for place, document in (
+        for path, document in (
             ("oci-layout", {"imageLayoutVersion": "1.0.0"}),
             ("index.json", index),
             ("manifest.json", self._docker),
         ):
             data = json.dumps(document).encode()
-            self._put(place, len(data), io.BytesIO(data))
+            self._put(path, len(data), io.BytesIO(data))
         self._tar.close()
 
     def abandon(self) -> None:
@@ -280,8 +281,8 @@ class ArchiveWriter:
         with suppress(OSError, ValueError):
             self._tar.__exit__(Exception, None, None)  # unlike `close`, this writes no end-of-archive marker
 
-    def _put(self, place: str, size: int, content: IO[bytes]) -> None:
-        entry = tarfile.TarInfo(place)
+    def _put(self, path: str, size: int, content: IO[bytes]) -> None:
+        entry = tarfile.TarInfo(path)
         entry.size, entry.mode = size, 0o644
         self._tar.addfile(entry, content)
 

@@ -93,8 +93,8 @@ def _platforms_of(registry: ClusterRegistry, name: Reference) -> list[Platform]:
 
 
 def in_cluster(registry: ClusterRegistry, names: Iterable[Reference], *, warn: bool = True) -> list[Reference]:
-    """Those of some base images that a build takes from the cluster. Raises ApiError."""
-    held = []
+    """Return the base images that a build takes from the cluster. Raises ApiError."""
+    available = []
     for name in sorted(names, key=str):
         try:
             registry.manifest(name)
@@ -102,17 +102,17 @@ def in_cluster(registry: ClusterRegistry, names: Iterable[Reference], *, warn: b
             if error.reason != "NotFound":
                 raise
         else:
-            held.append(name)
-    for stand_in in stand_ins(registry, held):
+            available.append(name)
+    for stand_in in stand_ins(registry, available):
         if warn:
             stand_in.warn()
         if not stand_in.used:
-            held.remove(stand_in.name)
-    return held
+            available.remove(stand_in.name)
+    return available
 
 
 def stand_ins(registry: ClusterRegistry, names: Iterable[Reference]) -> list[StandIn]:
-    """Those of some of the cluster's images that are stand-ins, and whether to use each. Raises ApiError."""
+    """Find the stand-ins among these images of the cluster, and decide whether to use each. Raises ApiError."""
     failures: dict[str, str] = {}  # by registry, which is asked once
     decisions = []
     for name in names:

@@ -1,6 +1,6 @@
 """Builds images with `buildah`, or with `podman`, which has buildah built in.
 
-It finds what the cluster's registry has under its usual names (`FROM web:v1`), and pushes to it with the user's certificate.
+A build finds the cluster's images by their usual names (`FROM web:v1`). Pushes use the user's credentials.
 """
 
 from __future__ import annotations
@@ -92,8 +92,9 @@ class Buildah:
         options: Sequence[str],
         variables: Mapping[str, str] | None = None,
     ) -> None:
-        """Build a folder with a Dockerfile; `variables` are what its secrets may name. Its output is shown as it comes.
-        Raises BuildError.
+        """Build an image and stream the build's output. Raises BuildError.
+
+        `variables` are environment variables that the build's secrets may refer to.
         """
         if self._cluster is not None:
             self._choose_bases(self._cluster, context, options)
@@ -102,21 +103,21 @@ class Buildah:
         self._run(*settings, *tags, *options, context, variables=variables)
 
     def _choose_bases(self, cluster: ClusterConfig, context: str, options: Sequence[str]) -> None:
-        """Tell buildah which of the cluster's images to take from there, and which stand-ins to pass over."""
+        """Tell buildah which base images to pull from the cluster, and which stand-ins to skip."""
         named = image_bases.named_by(context, options)
         try:
             with ClusterRegistry.of(cluster) as images:
-                held = [reference.parse(f"{image.name}:{image.tag}") for image in images.list()]
+                available = [reference.parse(f"{image.name}:{image.tag}") for image in images.list()]
                 pinned = {name.repository for name in named or () if name.digest}
-                bases = [name for name in held if named is None or name in named]
+                bases = [name for name in available if named is None or name in named]
                 stand_ins = image_bases.stand_ins(images, bases)
-                used = [name for name in held if name in bases or name.repository in pinned]
+                used = [name for name in available if name in bases or name.repository in pinned]
                 stored = {name.repository: images.stored_name(name).repository for name in used}
         except errors.ApiError as error:
             raise BuildError(f"cannot ask the cluster's registry for base images: {error}") from None
         rules = dict.fromkeys(stored, _CLUSTER_FIRST)
-        passed_over = [stand_in.name for stand_in in stand_ins if not stand_in.used]
-        for name in passed_over:
+        skipped = [stand_in.name for stand_in in stand_ins if not stand_in.used]
+        for name in skipped:
             rules[name.repository] = _DIRECT
             self._forget_stand_in(name)
         for stand_in in stand_ins:
@@ -128,7 +129,7 @@ class Buildah:
         self._registries.write_text("".join((REGISTRIES.format(cluster=self._server), *texts)))
         for name in bases:
             # Pull what the build would not: another tag of a stand-in's repository, or an image that needs the token.
-            if (rules[name.repository] is _DIRECT or cluster.certificate is None) and name not in passed_over:
+            if (rules[name.repository] is _DIRECT or cluster.certificate is None) and name not in skipped:
                 self.pull_from_cluster(name)
 
     def _forget_stand_in(self, name: Reference) -> None:
@@ -139,11 +140,11 @@ class Buildah:
             self.remove(name)
 
     def _inspect(self, name: Reference) -> dict[str, Any]:
-        """What the program knows about an image on this machine; nothing if there is no such image."""
-        done = subprocess.run(
+        """Inspect a local image. The result is empty if the image does not exist."""
+        result = subprocess.run(
             (self._program, "inspect", "--type", "image", str(name)), capture_output=True, check=False
         )
-        inspected = json.loads(done.stdout) if done.returncode == 0 else {}
+        inspected = json.loads(result.stdout) if result.returncode == 0 else {}
         return dict(inspected[0] if isinstance(inspected, list) else inspected)
 
     def config_of(self, name: Reference) -> dict[str, Any]:
@@ -171,9 +172,9 @@ class Buildah:
 
     def pull_from_cluster(self, name: Reference) -> None:
         """Pull an image of the cluster to this machine, under its name. Raises BuildError."""
-        there = self._in_cluster(name)
-        self._run("pull", "--quiet", *self._credentials(), f"docker://{there}")
-        self._run("tag", there, str(name))
+        remote_name = self._in_cluster(name)
+        self._run("pull", "--quiet", *self._credentials(), f"docker://{remote_name}")
+        self._run("tag", remote_name, str(name))
 
     def _in_cluster(self, name: Reference) -> str:
         """The name of this user's image in the cluster's registry, with the server. Raises BuildError."""
@@ -203,10 +204,10 @@ class Buildah:
         if environment.get("HTTPS_PROXY") or environment.get("https_proxy"):  # the cluster is never behind the proxy
             excluded = environment.get("NO_PROXY") or environment.get("no_proxy")
             environment["NO_PROXY"] = environment["no_proxy"] = ",".join(filter(None, (excluded, self._server)))
-        done = subprocess.run(command, check=False, env=environment, stdout=stdout)
-        if done.returncode:
+        result = subprocess.run(command, check=False, env=environment, stdout=stdout)
+        if result.returncode:
             raise BuildError(
-                f"{self._program} {words[0]} failed with exit code {done.returncode}: see above{_rootless_advice()}"
+                f"{self._program} {words[0]} failed with exit code {result.returncode}: see above{_rootless_advice()}"
             )
 
 
@@ -217,12 +218,12 @@ def _inherited_limits() -> list[str]:
         import resource  # noqa: PLC0415 - Windows has no such module
 
         pid_max = int(Path("/proc/sys/kernel/pid_max").read_text())  # Podman lowers its own limit to this
-        for name, limit, most in (
+        for name, limit, maximum in (
             ("nofile", resource.RLIMIT_NOFILE, 1 << 20),
             ("nproc", resource.RLIMIT_NPROC, pid_max),
         ):
             hard = resource.getrlimit(limit)[1]
-            value = most if hard == resource.RLIM_INFINITY else min(hard, most)
+            value = maximum if hard == resource.RLIM_INFINITY else min(hard, maximum)
             options += ["--ulimit", f"{name}={value}:{value}"]
     return options
 
@@ -243,14 +244,14 @@ def _rootless_advice(subuid: Path = Path("/etc/subuid")) -> str:
 
 @contextmanager
 def buildah(cluster: ClusterConfig, program: str = "buildah") -> Iterator[Buildah]:
-    """Buildah with a user's certificate of a cluster. It must be installed (`ensure`)."""
+    """Set up buildah with the user's credentials for a cluster. Call `ensure` first to install it."""
     server = server_of(cluster).removeprefix("https://").rstrip("/")
-    with tempfile.TemporaryDirectory(prefix="steer-image-") as folder:
-        certificates = Path(folder) / "certificates"
+    with tempfile.TemporaryDirectory(prefix="steer-image-") as directory:
+        certificates = Path(directory) / "certificates"
         certificates.mkdir()
         for path, name in ((cluster.ca, "ca.crt"), (cluster.certificate, "client.cert"), (cluster.key, "client.key")):
             if path is not None:
                 (certificates / name).write_bytes(path.read_bytes())
-        registries = Path(folder) / "registries.conf"
+        registries = Path(directory) / "registries.conf"
         registries.write_text(REGISTRIES.format(cluster=server))
         yield Buildah(server, certificates, registries, cluster, program)

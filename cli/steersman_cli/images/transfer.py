@@ -25,7 +25,7 @@ Progress = Callable[[str], None]
 
 
 def load(archive: Archive, registry: ClusterRegistry, names: Sequence[Reference], say: Progress) -> list[Reference]:
-    """Put the images of a file into the registry, under `names` if some are given; return their names there.
+    """Load an archive's images into the registry, and return their names. `names` overrides the archive's names.
 
     Raises ArchiveError, ApiError.
     """
@@ -34,10 +34,10 @@ def load(archive: Archive, registry: ClusterRegistry, names: Sequence[Reference]
         raise ArchiveError(f"it contains {len(images)} images, so one name cannot be given: omit --tag")
     loaded = []
     for image in images:
-        found = names or image.names
-        if not found:
+        image_names = names or image.names
+        if not image_names:
             raise ArchiveError("its image has no name: specify one with --tag NAME")
-        for name in found:
+        for name in image_names:
             _load_one(archive, image, name, registry, say)
             loaded.append(name)
     return loaded

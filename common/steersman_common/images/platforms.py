@@ -114,8 +114,8 @@ def select(top: Manifest, platform: Platform, fetch: Callable[[str], Manifest | 
             child = fetch(entry["digest"])
             if child is None:
                 missing.append(_platform_name(entry) or entry["digest"])
-            elif (found := descend([*path, child])) is not None:
-                return found
+            elif (chain := descend([*path, child])) is not None:
+                return chain
         return None
 
     path = descend([top])

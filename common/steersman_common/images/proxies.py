@@ -1,7 +1,7 @@
 """Selects the HTTP proxy for a request from HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
 
-NO_PROXY lists hosts, domains (with all below them), addresses and ranges, each with a port or without; `*` is everything. The
-host itself is never asked through a proxy. (https://pkg.go.dev/golang.org/x/net/http/httpproxy)
+NO_PROXY lists hosts, domains (including their subdomains), addresses and CIDR ranges. All but ranges may have a port, and
+`*` matches everything. Loopback requests never use a proxy. See https://pkg.go.dev/golang.org/x/net/http/httpproxy.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 
 def proxy_for(url: str, environment: Mapping[str, str]) -> str | None:
-    """The proxy's URL, or None: go there directly."""
+    """Return the proxy's URL, or None for a direct connection."""
     parts = urlsplit(url)
     host, port = (parts.hostname or "").rstrip("."), parts.port or (443 if parts.scheme == "https" else 80)
     name = f"{parts.scheme}_proxy"
@@ -52,8 +52,8 @@ def _covers(entry: str, host: str, port: int) -> bool:
         except ValueError:
             return False
     if (_address(entry.strip("[]")) is None and entry.count(":") <= 1) or entry.startswith("["):
-        entry, _, wanted = entry.rpartition(":") if entry.rpartition(":")[2].isdigit() else (entry, "", "")
-        if wanted and int(wanted) != port:
+        entry, _, entry_port = entry.rpartition(":") if entry.rpartition(":")[2].isdigit() else (entry, "", "")
+        if entry_port and int(entry_port) != port:
             return False
     entry = entry.strip("[]")
     if address is not None:

@@ -201,7 +201,7 @@ class _View:
             from steersman_cli.formats.columns import sorted_by  # noqa: PLC0415 - seldom needed
 
             objects = await self._documents(target, namespace)
-            documents = sorted_by(objects, self._options["sort_by"], somewhere=False)
+            documents = sorted_by(objects, self._options["sort_by"], required=False)
             order = {_identity(document): i for i, document in enumerate(documents)}
             tables[0]["rows"].sort(key=lambda row: order.get(_identity(row["object"]), len(order)))
         return tables

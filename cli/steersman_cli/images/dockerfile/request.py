@@ -24,8 +24,8 @@ class Request:
     def with_file(self, file: Path) -> list[str]:
         """The options, with another Dockerfile."""
         previous = ["", *self.options]
-        kept = [word for before, word in zip(previous, self.options, strict=False) if "--file" not in (before, word)]
-        return [*kept, "--file", str(file)]
+        others = [word for before, word in zip(previous, self.options, strict=False) if "--file" not in (before, word)]
+        return [*others, "--file", str(file)]
 
     @property
     def dockerfile(self) -> Path | None:

@@ -107,8 +107,8 @@ class _Step:
         return re.sub(r"""[\\$"' ]""", r"\\\g<0>", expand(match[1], self._lookup)) if match[1] else match[0]
 
     def _refusal(self, feature: Feature, alternative: str, case: str = "") -> ValueError:
-        tool, what = self._rewriter.tool, f"{feature.value.label} {case}".strip()
-        return ValueError(f"{tool} does not support {what}: {alternative}, or install {tool.remedy(feature)}")
+        tool, label = self._rewriter.tool, f"{feature.value.label} {case}".strip()
+        return ValueError(f"{tool} does not support {label}: {alternative}, or install {tool.remedy(feature)}")
 
     def _warn(self, feature: Feature, effect: str) -> None:
         tool, line = self._rewriter.tool, self._instruction.lines.start + 1
@@ -237,8 +237,8 @@ class _Step:
         return self._copy_generated([f"{self._name}/"], destination)
 
     def _copy_generated(self, names: list[str], destination: str) -> str:
-        kept = self._without("--link", "--parents", "--exclude", "--checksum", "--from").flags
-        return " ".join(("COPY", f"--from={GENERATED_CONTEXT}", *kept, json.dumps([*names, destination])))
+        flags = self._without("--link", "--parents", "--exclude", "--checksum", "--from").flags
+        return " ".join(("COPY", f"--from={GENERATED_CONTEXT}", *flags, json.dumps([*names, destination])))
 
 
 def _mount_flag(mount: dict[str, str]) -> str:

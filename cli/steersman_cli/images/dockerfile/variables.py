@@ -69,7 +69,7 @@ def _edited(value: str, modifier: str, lookup: Lookup) -> str:
         return re.sub(regex, lambda _: expand(replacement, lookup), value, count=0 if doubled else 1)
     splits = [(value[:size], value[size:]) for size in range(len(value) + 1)]
     candidates = splits if sign == "#" else [(end, start) for start, end in reversed(splits)]
-    remainders = [kept for removed, kept in candidates if fnmatchcase(removed, expand(text, lookup))]
+    remainders = [remainder for removed, remainder in candidates if fnmatchcase(removed, expand(text, lookup))]
     return remainders[-doubled] if remainders else value
 
 
