@@ -1,7 +1,6 @@
 """The program: `steer`, or `python -m steersman_cli`.
 
-Nothing slow is imported here, so that an interrupt ends it without a traceback from the start, even while the rest is
-loading.
+Nothing slow is imported at the top, so Ctrl-C exits without a traceback even while the rest is still loading.
 """
 
 from __future__ import annotations
@@ -14,9 +13,9 @@ import signal
 def main() -> None:
     """Run the command line of this process."""
     interrupt = signal.getsignal(signal.SIGINT)
-    if interrupt is not signal.SIG_IGN:  # as in what a script runs in the background
+    if interrupt is not signal.SIG_IGN:  # a script's background jobs ignore SIGINT
         signal.signal(signal.SIGINT, lambda *_: os._exit(130))
-    gc.disable()  # what is loaded stays: the collector need not look at it, neither now nor when the process ends
+    gc.disable()  # imported objects live until exit, so scanning them would only cost time
     from steersman_cli.main import main as run  # noqa: PLC0415 - see above
 
     gc.freeze()

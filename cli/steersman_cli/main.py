@@ -207,16 +207,16 @@ def main() -> None:
 
 
 def run(words: list[str], name: str = "steer") -> int:
-    """Run a command line; return its exit code: 1 for a failure, printed on stderr (`errors`), 130 for an interrupt."""
-    os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its own log of failed handshakes; the error says the same once
+    """Run a command line, and return its exit code. A failure is printed and gives 1. An interrupt gives 130."""
+    os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC's log of failed handshakes would repeat our error
     if f"_{name}_COMPLETE".replace("-", "_").upper() in os.environ:
         from steersman_cli.suggestions import extend_shells  # noqa: PLC0415 - only a shell's <TAB> needs it
 
         extend_shells()
     try:
         code = steer.main(args=words, prog_name=name, standalone_mode=False)
-    except click.exceptions.NoArgsIsHelpError as asked:  # a group of commands alone, as in `steer config`
-        click.echo(asked.message)
+    except click.exceptions.NoArgsIsHelpError as usage:  # a group without a subcommand, such as `steer config`
+        click.echo(usage.message)
         return 0
     except (click.exceptions.Abort, KeyboardInterrupt):
         return 130

@@ -6,13 +6,14 @@ from typing import Final
 
 from steersman.types import KubeObject
 
-# On a pod, "lease": its node stops it when the control plane has not answered for the node's lease. So it never runs
-# twice, and its replacement needs no confirmation; but it does not outlive an absence of the control plane.
+# On a pod, "lease": the node stops the pod when its lease expires without an answer from the control plane. The pod
+# never runs twice, so it can be replaced without confirmation. The price is that it stops during a control plane
+# outage.
 FENCING: Final = "steersman.io/fencing"
 BY_LEASE: Final = "lease"
 
-# On a Deployment, "true": a rollout that misses its deadline goes back by itself. The names of the ReplicaSets that
-# failed so are noted.
+# On a Deployment, "true": a rollout that misses its deadline is rolled back automatically. ROLLED_BACK records the
+# names of the ReplicaSets that failed.
 ROLLBACK: Final = "steersman.io/rollback"
 ROLLED_BACK: Final = "steersman.io/rolled-back"
 

@@ -13,9 +13,9 @@ def is_cancelled() -> bool:
 
 
 async def cancel_and_wait(task: asyncio.Future[Any]) -> None:
-    """End a task, and raise what it failed with.
+    """Cancel a task and wait for it. If it fails with another exception, raise that exception.
 
-    A caller that is cancelled meanwhile ends, too. Suppressing CancelledError around `await task` would let it go on.
+    A cancellation of the caller still propagates. Suppressing CancelledError around `await task` would swallow it.
     """
     task.cancel()
     await asyncio.wait((task,))

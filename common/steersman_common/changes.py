@@ -1,8 +1,7 @@
 """Field-by-field differences between two states of an object.
 
-Lists whose items have names (containers, ports, conditions, environment variables, …) are compared by name, so that an
-item that is put before others is one change; other lists are compared by position. Fields that every write changes
-(`IGNORED`) are left out.
+Lists whose items have names (containers, ports, conditions, environment variables, …) are compared by name, so inserting
+an item is one change. Other lists are compared by position. Fields that every write changes (`IGNORED`) are omitted.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ NAMES: Final = ("name", "type", "uid", "key", "mountPath", "containerPort", "por
 
 
 class _Absent:
-    """Stands for a field that is not there."""
+    """The sentinel for a missing field."""
 
     def __repr__(self) -> str:
         return "ABSENT"
@@ -69,10 +68,10 @@ def _differences(path: str, before: Any, after: Any) -> Iterator[Change]:
 
 def _mappings(path: str, before: Mapping[str, Any], after: Mapping[str, Any]) -> Iterator[Change]:
     for key in (*before, *(key for key in after if key not in before)):
-        yield from _differences(_member(path, key), before.get(key, ABSENT), after.get(key, ABSENT))
+        yield from _differences(_field_path(path, key), before.get(key, ABSENT), after.get(key, ABSENT))
 
 
-def _member(path: str, key: str) -> str:
+def _field_path(path: str, key: str) -> str:
     plain = "." not in key and "/" not in key
     if not path:
         return key
@@ -87,9 +86,9 @@ def _lists(path: str, before: Sequence[Any], after: Sequence[Any]) -> Iterator[C
             for key in (*named[0], *(key for key in named[1] if key not in named[0])):
                 yield from _differences(f"{path}[{key}]", named[0].get(key, ABSENT), named[1].get(key, ABSENT))
             return
-    for at in range(max(len(before), len(after))):
-        old = before[at] if at < len(before) else ABSENT
-        yield from _differences(f"{path}[{at}]", old, after[at] if at < len(after) else ABSENT)
+    for index in range(max(len(before), len(after))):
+        old = before[index] if index < len(before) else ABSENT
+        yield from _differences(f"{path}[{index}]", old, after[index] if index < len(after) else ABSENT)
 
 
 def _name_of(items: Sequence[Any]) -> str | None:

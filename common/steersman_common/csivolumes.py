@@ -6,10 +6,10 @@ import hashlib
 
 
 def attachment_name(driver: str, handle: str, node: str) -> str:
-    """The VolumeAttachment of a volume and a node."""
+    """Return the name of the VolumeAttachment for a volume and a node."""
     return "csi-" + hashlib.sha256(f"{handle}{driver}{node}".encode()).hexdigest()
 
 
 def name_on_node(driver: str, handle: str) -> str:
-    """What a node's `status.volumesInUse` calls a volume that is mounted there, or may be."""
+    """Return a CSI volume's name in a node's `status.volumesInUse`."""
     return f"kubernetes.io/csi/{driver}^{handle}"

@@ -29,7 +29,7 @@ def parse(text: str) -> Address | None:
 
 
 def special_purpose(address: Address) -> str:
-    """What kind of forbidden address this is, to follow "is"; "": it is an ordinary address."""
+    """Describe a forbidden address, such as "a loopback address". Return "" for an ordinary address."""
     if address.is_loopback or address.is_unspecified or address in THIS_NETWORK:
         return "a loopback address"
     if address.is_link_local or address in METADATA_SERVICES:

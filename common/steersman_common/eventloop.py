@@ -1,10 +1,11 @@
-"""The event loop of members and agents: uvloop, which costs half of the standard one, with gRPC kept flowing while it is busy.
+"""The event loop of members and agents: uvloop, at half the cost of asyncio's loop, with a fix for gRPC under load.
 
-A thread of gRPC wakes the loop by a byte in a socket for each operation that is complete, and gRPC's reader takes one
-byte in each turn of the loop. The socket is full after a few hundred; from then on the thread waits, and the whole
-process completes one operation a turn. With turns of 5 ms that is 200 a second, for heartbeats, consensus and clients
-together. So this loop takes all bytes there are. None is missed: the reader, which is called after that, handles
-everything that is complete.
+gRPC's poller thread writes one byte to a socket for each completed operation, and gRPC's reader consumes one byte in
+each loop iteration. The socket fills up after a few hundred writes. The thread then blocks, and the whole process
+completes only one operation per iteration. With iterations of 5 ms, heartbeats, consensus and clients share 200
+operations a second.
+
+This loop therefore drains the socket first. No completion is lost, because the reader then handles all of them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""JSON as Go's programs write it, where the bytes matter: annotations that kubectl compares, names made of hashes."""
+"""Writes JSON byte for byte as Go does, for annotations that kubectl compares and for hashes in names."""
 
 from __future__ import annotations
 

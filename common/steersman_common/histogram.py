@@ -1,6 +1,6 @@
-"""A histogram for hot paths: prometheus-client's takes six times as long, most of it for locks.
+"""A lock-free histogram for hot paths. prometheus-client's histogram takes six times as long, mostly for locking.
 
-It shows the same series when it is scraped. Only one thread at a time may observe.
+It exports the same series. Only one thread at a time may observe.
 """
 
 from __future__ import annotations
@@ -15,8 +15,7 @@ from prometheus_client.registry import Collector
 
 
 def cumulative(bounds: Sequence[float], counts: Iterable[float]) -> list[tuple[str, float]]:
-    """A histogram's buckets as Prometheus wants them: each with all that are below it. `counts` has one more, of what
-    is above all bounds.
+    """Convert bucket counts to Prometheus' cumulative buckets. `counts` has an extra last entry for +Inf.
 
     >>> cumulative((0.5, 1.0), (3, 2, 1))
     [('0.5', 3), ('1.0', 5), ('+Inf', 6)]
@@ -25,7 +24,7 @@ def cumulative(bounds: Sequence[float], counts: Iterable[float]) -> list[tuple[s
 
 
 class Counts:
-    """What a histogram counts, without a name: for collectors that expose many of them under one name."""
+    """The counts of an unnamed histogram, for collectors that export many series under one metric name."""
 
     __slots__ = ("_bounds", "_counts", "total")
 
@@ -40,7 +39,7 @@ class Counts:
         self.total += value
 
     def buckets(self, at_once: int = 0) -> list[tuple[str, float]]:
-        """As `cumulative`, with this many additional values of zero."""
+        """Return the cumulative buckets, including `at_once` additional observations of zero."""
         return cumulative(self._bounds, (self._counts[0] + at_once, *self._counts[1:]))
 
     @property
@@ -50,10 +49,10 @@ class Counts:
 
 
 class Histogram(Collector):
-    """How many values were at most as large as each of `buckets`, which ascend."""
+    """A Prometheus histogram without labels. `buckets` are the upper bounds, in ascending order."""
 
-    def __init__(self, name: str, words: str, *, buckets: Sequence[float], registry: CollectorRegistry) -> None:
-        self._name, self._words = name, words
+    def __init__(self, name: str, help_text: str, *, buckets: Sequence[float], registry: CollectorRegistry) -> None:
+        self._name, self._help_text = name, help_text
         self._bounds = tuple(map(float, buckets))
         self._counts = [0] * (len(self._bounds) + 1)  # the last one counts values above all bounds
         self._sum = 0.0
@@ -65,6 +64,5 @@ class Histogram(Collector):
         self._sum += value
 
     def collect(self) -> Iterator[Metric]:
-        """For prometheus-client."""
         buckets = cumulative(self._bounds, self._counts)
-        yield HistogramMetricFamily(self._name, self._words, buckets=buckets, sum_value=self._sum)
+        yield HistogramMetricFamily(self._name, self._help_text, buckets=buckets, sum_value=self._sum)

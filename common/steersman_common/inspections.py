@@ -21,7 +21,7 @@ RESPONSE_TIMEOUT_S: Final = 7.0  # longer than the proxy waits for a connection 
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 _HOST: Final = re.compile(r"[a-z0-9_.-]{1,253}")
 _ESCAPE: Final = re.compile(r"%[0-9a-fA-F]{2}")
-_KEPT: Final = "/%:@!$&'()*+,;=?"
+_SAFE_CHARACTERS: Final = "/%:@!$&'()*+,;=?"
 
 
 class Url(Struct, frozen=True):
@@ -48,9 +48,15 @@ class Url(Struct, frozen=True):
             raise ValueError("remove the username and password")
         if {".", ".."} & set(re.split(r"[/\\;]", unquote(parts.path))):
             raise ValueError('remove the segments "." and ".." from its path')
-        path = _ESCAPE.sub(lambda escape: quote(bytes.fromhex(escape[0][1:]), safe=""), quote(parts.path, _KEPT))
+        path = _ESCAPE.sub(
+            lambda escape: quote(bytes.fromhex(escape[0][1:]), safe=""), quote(parts.path, _SAFE_CHARACTERS)
+        )
         return cls(
-            parts.scheme, host, parts.port or DEFAULT_PORTS[parts.scheme], path or "/", quote(parts.query, _KEPT)
+            parts.scheme,
+            host,
+            parts.port or DEFAULT_PORTS[parts.scheme],
+            path or "/",
+            quote(parts.query, _SAFE_CHARACTERS),
         )
 
     @property

@@ -1,10 +1,12 @@
 """Which Services are in the mesh, and their mesh settings. Pure.
 
-    label steersman.io/mesh: enabled     of a Namespace: all of its Services; of a Service: this one
-                             strict      likewise, and their pods take connections from the mesh alone
-                             disabled    of a Service: not this one
+The label steersman.io/mesh applies to one Service, or to all Services of a Namespace:
 
-A Service without an address of its own is not in it: its clients choose a pod by themselves.
+    enabled     the Service is in the mesh
+    strict      in addition, its pods accept connections only from the mesh
+    disabled    the Service opts out of its Namespace's setting
+
+A Service without a cluster IP is never in the mesh, because its clients choose a pod themselves.
 """
 
 from __future__ import annotations
@@ -18,16 +20,16 @@ from steersman.types.core import ServicePort
 LABEL: Final = "steersman.io/mesh"
 ENABLED, STRICT = "enabled", "strict"
 MODES: Final = {mode: mode for mode in (ENABLED, STRICT)}
-API: Final = "default/kubernetes"  # pods must reach it whatever becomes of proxies
+API: Final = "default/kubernetes"  # never in the mesh: pods must reach it even if the proxies fail
 
-# Annotations of a Service: how many requests may be in flight to its pods, from each node; and after how many errors in
-# a row a pod is left out for a while ("0": never).
+# Annotations of a Service: the limit of concurrent requests from each node, and the number of consecutive errors after
+# which a pod is temporarily ejected ("0": never).
 MAX_REQUESTS: Final = "steersman.io/max-requests"
 EJECT_AFTER: Final = "steersman.io/eject-after"
 USUAL_EJECT_AFTER: Final = 5
 _MAX_DIGITS: Final = 9  # of both numbers, which have 32 bits in Envoy
 
-# What a port says that it speaks, by its appProtocol or by how its name begins.
+# The protocols that a port can declare with its appProtocol or the prefix of its name.
 HTTP: Final = frozenset(("http", "http2", "h2c", "grpc", "ws", "kubernetes.io/h2c", "kubernetes.io/ws"))
 OTHERS: Final = frozenset(("https", "tcp", "tls"))
 HTTP_PORTS: Final = frozenset((80, 8000, 8008, 8080))  # for ports that declare nothing
@@ -42,15 +44,15 @@ def mode(service: Service, labels: Mapping[str, str]) -> str:
 
 
 def carries_http(port: ServicePort) -> bool:
-    """Whether requests can be told apart on a port."""
-    spoken = port.app_protocol or port.name.partition("-")[0]
+    """Whether the mesh treats a port's traffic as HTTP."""
+    declared = port.app_protocol or port.name.partition("-")[0]
     return port.protocol == "TCP" and (
-        spoken in HTTP or (port.app_protocol is None and spoken not in OTHERS and port.port in HTTP_PORTS)
+        declared in HTTP or (port.app_protocol is None and declared not in OTHERS and port.port in HTTP_PORTS)
     )
 
 
 def table(service: str, port: int, consumer: str = "") -> str:
-    """The name of the routes for a port of a Service ("namespace/name"), or of those for one namespace's clients."""
+    """Name the route table for a port of a Service ("namespace/name"), optionally for one client namespace."""
     namespace, _, name = service.partition("/")
     return f"mesh-{namespace}.{name}-{port}" + (f"@{consumer}" if consumer else "")
 
@@ -66,11 +68,11 @@ def is_table(name: str) -> bool:
 
 
 def count(service: Service, annotation: str, default: int) -> int:
-    """What an annotation says; the default, if that is not a number that Envoy accepts."""
+    """Parse a numeric annotation. Return the default if it is missing or is not a number that Envoy accepts."""
     text = service.metadata.annotations.get(annotation, "")
     return int(text) if text.isascii() and text.isdigit() and len(text) <= _MAX_DIGITS else default
 
 
 def identity(domain: str, namespace: str, account: str) -> str:
-    """A service account's name in certificates (SPIFFE)."""
+    """Return a service account's SPIFFE ID."""
     return f"spiffe://{domain}/ns/{namespace}/sa/{account}"

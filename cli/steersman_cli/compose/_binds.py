@@ -33,7 +33,7 @@ def is_data_path(target: str) -> bool:
 
 
 def has_files(source: Path) -> bool:
-    """Whether a directory of this machine has contents. An unreadable one has: a database has taken it over."""
+    """Whether a local directory has contents. An unreadable directory counts, because a database has taken it over."""
     try:
         return any(entry.name not in _PLACEHOLDERS for entry in source.iterdir())
     except FileNotFoundError:

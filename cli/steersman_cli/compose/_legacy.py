@@ -130,9 +130,9 @@ async def paths_at_risk(client: AsyncClient, old: Service, conversion: Conversio
 
 
 async def _output(client: AsyncClient, pod: Pod, *command: str) -> str | None:
-    """What a command prints in a pod; None if it fails."""
+    """Return the output of a command in a pod, or None if the command fails."""
     try:
-        done = await streams.run(client, pod.name, command, namespace=pod.namespace)
+        result = await streams.run(client, pod.name, command, namespace=pod.namespace)
     except ApiError:
         return None
-    return None if done.code else done.stdout.decode(errors="replace")
+    return None if result.code else result.stdout.decode(errors="replace")

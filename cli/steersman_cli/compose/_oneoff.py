@@ -56,8 +56,8 @@ async def create(
     owner = {"apiVersion": "v1", "kind": "Pod", "name": metadata["name"], "uid": metadata["uid"]}
 
     def owned(api_version: str, kind: str, object_name: str) -> Document:
-        own = {"name": object_name, "namespace": conversion.namespace, "ownerReferences": [owner]}
-        return {"apiVersion": api_version, "kind": kind, "metadata": own}
+        owned_metadata = {"name": object_name, "namespace": conversion.namespace, "ownerReferences": [owner]}
+        return {"apiVersion": api_version, "kind": kind, "metadata": owned_metadata}
 
     isolated = any(document["kind"] == "NetworkPolicy" for document in conversion.shared)
     ports = published_ports(

@@ -17,7 +17,7 @@ from steersman.errors import ApiError
 
 
 async def copy_in(client: AsyncClient, pod: str, source: Path, target: str, *, contents: bool, owners: bool) -> None:
-    """Copy a file, a directory or with `contents` what is in a directory. Raises ApiError, OSError."""
+    """Copy a file or directory into a container. With `contents`, copy its entries. Raises ApiError, OSError."""
     if contents:
         await _run(client, pod, ["mkdir", "-p", target])
     for path in await asyncio.to_thread(lambda: sorted(source.iterdir())) if contents else [source]:
@@ -57,7 +57,7 @@ def _archive(files: Mapping[str, Path]) -> bytes:
 
 
 async def _run(client: AsyncClient, pod: str, command: Sequence[str], stdin: bytes | None = None) -> None:
-    done = await streams.run(client, pod, command, stdin=stdin)
-    if done.code:
-        message = done.stderr.decode(errors="replace").strip() or f"{command[0]} exited with code {done.code}"
+    result = await streams.run(client, pod, command, stdin=stdin)
+    if result.code:
+        message = result.stderr.decode(errors="replace").strip() or f"{command[0]} exited with code {result.code}"
         raise ApiError("InternalError", message)

@@ -1,4 +1,4 @@
-"""A Compose project, read by docker-compose itself; only a key's location is looked up in the files."""
+"""Loads a Compose project with docker-compose. The files are read directly only for checks and line numbers."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Project:
     def dependencies(self, name: str) -> dict[str, dict[str, Any]]:
         """A service's `depends_on`, without the services that are not enabled."""
         depends_on = self.services.get(name, {}).get("depends_on") or {}
-        return {other: how for other, how in depends_on.items() if other in self.services}
+        return {other: dependency for other, dependency in depends_on.items() if other in self.services}
 
     def with_dependencies(self, names: Iterable[str]) -> tuple[str, ...]:
         """These services and all that they depend on, each after its dependencies. docker-compose has refused cycles."""
@@ -170,7 +170,7 @@ def _read(
 
 
 def _run_compose(*words: str, stdin: str, quiet: bool = False) -> str:
-    """What docker-compose prints. With `quiet`, its warnings are dropped. Raises ProjectError."""
+    """Run docker-compose and return its output. With `quiet`, drop its warnings. Raises ProjectError."""
     try:
         pipe = subprocess.PIPE
         with subprocess.Popen(
@@ -196,18 +196,18 @@ def _run_compose(*words: str, stdin: str, quiet: bool = False) -> str:
 
 
 def _default_files() -> tuple[Path, ...]:
-    """The files that docker-compose finds by itself: in this folder or above it."""
+    """Return the files that docker-compose finds by default, in this directory or its parents."""
     if os.environ.get("COMPOSE_FILE"):
         return tuple(map(Path, os.environ["COMPOSE_FILE"].split(os.environ.get("COMPOSE_PATH_SEPARATOR", os.pathsep))))
-    for folder in (Path.cwd(), *Path.cwd().parents):
-        for usual in DEFAULT_FILE_NAMES:
-            if (folder / usual).exists():
+    for directory in (Path.cwd(), *Path.cwd().parents):
+        for name in DEFAULT_FILE_NAMES:
+            if (directory / name).exists():
                 override = (
-                    folder / f"{stem}.override{end}"
+                    directory / f"{stem}.override{extension}"
                     for stem in ("compose", "docker-compose")
-                    for end in (".yml", ".yaml")
+                    for extension in (".yml", ".yaml")
                 )
-                return (folder / usual, *(file for file in override if file.exists()))
+                return (directory / name, *(file for file in override if file.exists()))
     return ()
 
 

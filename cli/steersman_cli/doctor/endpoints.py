@@ -60,7 +60,7 @@ def split(address: str) -> tuple[str, int]:
 
 
 async def probe(address: str, context: ssl.SSLContext, clock: Clock) -> Endpoint:
-    """Shake hands with HOST:PORT. Given a URL, also ask the server for its time."""
+    """Do a TLS handshake with HOST:PORT. Given a URL, also ask the server for its time."""
     try:
         host, port = split(address)
     except ValueError:
@@ -98,7 +98,7 @@ async def _server_time(host: str, reader: asyncio.StreamReader, writer: asyncio.
 
 
 def judge_members(endpoints: list[Endpoint], config_file: str) -> list[Finding]:
-    """The gRPC addresses. One that answers is enough."""
+    """Report unreachable gRPC addresses. They are errors only if all addresses fail."""
     failed = [endpoint for endpoint in endpoints if endpoint.problem]
     status = Status.ERROR if len(failed) == len(endpoints) else Status.WARNING
     return [
@@ -108,7 +108,7 @@ def judge_members(endpoints: list[Endpoint], config_file: str) -> list[Finding]:
 
 
 def judge_rest(endpoint: Endpoint, config_file: str) -> list[Finding]:
-    """The REST address, and the clock of the member behind it."""
+    """Report an unreachable REST address, or the clock skew against the member behind it."""
     if endpoint.problem:
         message = f"kubectl and `steer image` cannot use {endpoint.address}: {endpoint.problem}"
         return [warning(CHECK, message, _fix(endpoint, config_file))]

@@ -1,4 +1,4 @@
-"""Whether proxy variables capture the API's address. gRPC, which `steer` uses, and kubectl read them differently."""
+"""Checks whether proxy variables apply to the API's address. gRPC (`steer`) and kubectl read them differently."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def judge_grpc(captured: Mapping[str, str], *, connected: bool) -> list[Finding]
 
 
 def judge_kubectl(host: str, variable: str) -> list[Finding]:
-    """For a host that is captured although it answers directly. `variable`: the NO_PROXY that kubectl reads here."""
+    """Warn that kubectl uses a proxy for a directly reachable host. `variable` is NO_PROXY as it is spelled here."""
     message = (
         f"HTTPS_PROXY sends kubectl's requests to {host} through a proxy, although the address is reachable directly"
     )

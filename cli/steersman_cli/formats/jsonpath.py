@@ -2,15 +2,15 @@ r"""JSONPath in Kubernetes' dialect, for `-o jsonpath`, custom columns and the p
 
 A template consists of text and of paths in braces:
 
-    {.metadata.name} on {.spec.nodeName}                    text stands for itself
-    {range .items[*]}{.metadata.name}{"\n"}{end}             once for each
-    {.items[?(@.metadata.name=="web")].status.phase}        those that a comparison, or the mere presence of a field, chooses
-    {.metadata.annotations.example\.com/size}                a dot in a name; also ['example.com/size']
-    {..image} {.items[0,-1]} {.items[1:3]}                  at any depth; several; a slice
+    {.metadata.name} on {.spec.nodeName}                literal text between paths
+    {range .items[*]}{.metadata.name}{"\n"}{end}        a loop
+    {.items[?(@.metadata.name=="web")].status.phase}    a filter: a comparison, or the presence of a field
+    {.metadata.annotations.example\.com/size}           a dot in a name; also ['example.com/size']
+    {..image} {.items[0,-1]} {.items[1:3]}              recursive descent, a union, a slice
 
-A path leads from one value to any number of them, which are written with blanks between: strings as they are, objects
-and lists as JSON. A missing field writes nothing and is not an error; an index beyond a list's end is an error. (The
-dialect: kubernetes.io/docs/reference/kubectl/jsonpath.)
+A path selects any number of values, which are printed with spaces between them. Strings are printed unquoted, and
+objects and lists as JSON. A missing field prints nothing, but an index out of range is an error. See
+kubernetes.io/docs/reference/kubectl/jsonpath.
 """
 
 from __future__ import annotations
@@ -107,27 +107,23 @@ Part = Text | Path | Loop
 
 
 class Template:
-    """A parsed template.
-
-    Raises:
-        JsonPathError: it cannot be read.
-    """
+    """A parsed template. The constructor raises JsonPathError for invalid syntax."""
 
     def __init__(self, text: str) -> None:
         pieces = iter(list(_pieces(text)))
         self.parts = _block(pieces, inside=False)
 
     def render(self, document: Any) -> str:
-        """The template with the document's values. Raises JsonPathError."""
+        """Apply the template to a document. Raises JsonPathError."""
         return "".join(" ".join(map(text_of, values)) for values in _results(self.parts, document))
 
     def values(self, document: Any) -> list[Any]:
-        """All values that it leads to, in order. Raises JsonPathError."""
+        """Return all values that the template selects, in order. Raises JsonPathError."""
         return [value for values in _results(self.parts, document) for value in values]
 
 
 def relaxed(text: str) -> Template:
-    """One path as columns and orders are written: `.metadata.name`, also without the dot or with braces around it.
+    """Parse a path of custom columns or --sort-by, such as `.metadata.name`. The first dot and braces are optional.
 
     Raises:
         JsonPathError: it is not a valid path.
@@ -142,7 +138,7 @@ def relaxed(text: str) -> Template:
 
 
 def text_of(value: Any) -> str:
-    """A value as it is written: JSON, but strings without quotes."""
+    """Format a value as JSON, or a string without quotes."""
     return value if isinstance(value, str) else msgspec.json.encode(value, order="sorted").decode()
 
 
@@ -154,12 +150,12 @@ def _results(parts: Sequence[Part], document: Any) -> Iterator[list[Any]]:
             case Path():
                 yield part.find(document)
             case Loop(over, body):
-                for each in over.find(document):
-                    yield from _results(body, each)
+                for item in over.find(document):
+                    yield from _results(body, item)
 
 
 def _block(pieces: Iterator[Text | tuple[str, Path]], *, inside: bool) -> tuple[Part, ...]:
-    """The parts up to the end of a loop, or of the template: a loop may be left open."""
+    """Parse up to a loop's `{end}`, or to the end of the template. A missing `{end}` is allowed."""
     parts: list[Part] = []
     for piece in pieces:
         match piece:
@@ -177,37 +173,37 @@ def _block(pieces: Iterator[Text | tuple[str, Path]], *, inside: bool) -> tuple[
 
 
 def _pieces(text: str) -> Iterator[Text | tuple[str, Path]]:
-    """Text, and expressions in braces: their keyword (range, end or none) and path."""
-    at = 0
-    while at < len(text):
-        begin = text.find("{", at)
+    """Split a template into literal text and (keyword, path) pairs. The keyword is range, end or empty."""
+    position = 0
+    while position < len(text):
+        begin = text.find("{", position)
         if begin < 0:
-            yield Text(text[at:])
+            yield Text(text[position:])
             return
-        if begin > at:
-            yield Text(text[at:begin])
-        word, steps, at = "", [], begin + 1
-        while (sign := text[at : at + 1]) != "}":
-            if not sign:
+        if begin > position:
+            yield Text(text[position:begin])
+        keyword, steps, position = "", [], begin + 1
+        while (character := text[position : position + 1]) != "}":
+            if not character:
                 raise JsonPathError("unclosed action")
-            if match := _WORD.match(text, at):
+            if match := _WORD.match(text, position):
                 if match[0] in ("true", "false"):
                     steps.append(_constant(match[0] == "true"))
-                elif match[0] in ("range", "end") and not word and not steps:
-                    word = match[0]
+                elif match[0] in ("range", "end") and not keyword and not steps:
+                    keyword = match[0]
                 else:
                     raise JsonPathError(f"unrecognized identifier {match[0]}")
-                at = match.end()
-            elif sign.isspace() or sign in "@$":
-                at += 1
+                position = match.end()
+            elif character.isspace() or character in "@$":
+                position += 1
             else:
-                if text.startswith("..", at):
+                if text.startswith("..", position):
                     steps.append(_descendants)
-                    at += 1
-                step, at = _step(text, at)
+                    position += 1
+                step, position = _step(text, position)
                 steps.append(step)
-        at += 1
-        yield word, Path(tuple(steps))
+        position += 1
+        yield keyword, Path(tuple(steps))
 
 
 def parse_path(text: str) -> Path:
@@ -218,34 +214,34 @@ def parse_path(text: str) -> Path:
     raise JsonPathError(f"{text.strip()!r} is not a single path")
 
 
-def _step(text: str, at: int) -> tuple[Step, int]:
-    """The step that begins at a place, and where it ends."""
-    if match := _QUOTED.match(text, at):
+def _step(text: str, position: int) -> tuple[Step, int]:
+    """Parse the step at `position`, and return it with its end position."""
+    if match := _QUOTED.match(text, position):
         return _constant(_unquoted(match[0])), match.end()
-    if match := _NUMBER.match(text, at):
+    if match := _NUMBER.match(text, position):
         return _constant(msgspec.json.decode(match[0].lstrip("+"))), match.end()
-    if text[at] == "[":
-        end = _closing(text, at)
-        return _bracket(text[at + 1 : end].strip()), end + 1
-    if text[at] != ".":
-        raise JsonPathError(f"unrecognized character in action: {text[at]!r}")
-    match = _FIELD.match(text, at + 1)
+    if text[position] == "[":
+        end = _closing(text, position)
+        return _bracket(text[position + 1 : end].strip()), end + 1
+    if text[position] != ".":
+        raise JsonPathError(f"unrecognized character in action: {text[position]!r}")
+    match = _FIELD.match(text, position + 1)
     assert match is not None  # it may be empty
     name = re.sub(r"\\(.)", r"\1", match[0])
     return _children if name == "*" else _field(name) if name else _itself, match.end()
 
 
-def _closing(text: str, at: int) -> int:
-    """Where the bracket that opens at a place is closed; quoted ones do not count."""
+def _closing(text: str, position: int) -> int:
+    """Find the bracket that closes the bracket at `position`. Quoted brackets are skipped."""
     depth = 0
-    while at < len(text):
-        if match := _QUOTED.match(text, at):
-            at = match.end()
+    while position < len(text):
+        if match := _QUOTED.match(text, position):
+            position = match.end()
             continue
-        depth += {"[": 1, "]": -1}.get(text[at], 0)
+        depth += {"[": 1, "]": -1}.get(text[position], 0)
         if depth == 0:
-            return at
-        at += 1
+            return position
+        position += 1
     raise JsonPathError("unterminated array")
 
 
@@ -264,16 +260,16 @@ def _bracket(text: str) -> Step:
     match = _SLICE.fullmatch(text)
     if match is None:
         raise JsonPathError(f"invalid array index {text}")
-    first, last, pace = match.groups()
+    first, last, stride = match.groups()
     if last is None:
         return _index(int(first or 0))
-    if pace and int(pace) <= 0:
+    if stride and int(stride) <= 0:
         raise JsonPathError("step must be > 0")
-    return _slice(slice(*(int(number) if number else None for number in (first, last, pace))))
+    return _slice(slice(*(int(number) if number else None for number in (first, last, stride))))
 
 
 def _filter(text: str) -> Step:
-    """Those items of lists for which a comparison holds, or a path leads somewhere."""
+    """Parse a filter. It selects the list items for which a comparison is true, or a path exists."""
     if text.count("?(") >= FILTER_LIMIT:
         raise JsonPathError(f"more than {FILTER_LIMIT} nested filters")
     comparison = _COMPARISON.fullmatch(text)

@@ -26,11 +26,11 @@ GLOBAL: Final = (
 
 
 def reorder_arguments(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
-    """The same command line for click: global options before the command, flags without values."""
-    first, rest = _global_options_apart(context, _with_separator(group, context, words))
+    """Rewrite a command line for click: move global options before the command, and normalize `--flag=value`."""
+    global_options, rest = _split_global_options(context, _with_separator(group, context, words))
     if rest[:1] == ["help"]:  # `help get` means `get --help`
         rest = [*rest[1:], "--help"]
-    return first + _plain(group, context, rest)
+    return global_options + _normalize_flags(group, context, rest)
 
 
 def _with_separator(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
@@ -61,9 +61,9 @@ def _with_separator(group: click.Group, context: click.Context, words: Sequence[
     return list(words)
 
 
-def _global_options_apart(context: click.Context, words: Sequence[str]) -> tuple[list[str], list[str]]:
+def _split_global_options(context: click.Context, words: Sequence[str]) -> tuple[list[str], list[str]]:
     """Global options, which may appear anywhere before `--`, and the rest."""
-    first: list[str] = []
+    global_options: list[str] = []
     rest: list[str] = []
     items = iter(words)
     for item in items:
@@ -71,7 +71,7 @@ def _global_options_apart(context: click.Context, words: Sequence[str]) -> tuple
         if item == "--" or (item == "lab" and not rest):  # what follows is another program's, or has options of its own
             rest += [item, *items]
         elif name in GLOBAL and equals:
-            first += [name, stated]
+            global_options += [name, stated]
         elif item in GLOBAL:
             value = next(items, None)
             if item == "-n" and rest[:1] == ["compose"] and "logs" in rest and (value or "").isdecimal():
@@ -79,20 +79,20 @@ def _global_options_apart(context: click.Context, words: Sequence[str]) -> tuple
                 continue
             if value is None:
                 raise click.BadOptionUsage(item, f"{item} requires an argument", context)
-            first += [item, value]
+            global_options += [item, value]
         else:
             rest.append(item)
-    return first, rest
+    return global_options, rest
 
 
-def _plain(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
-    """`--flag=true` as `--flag`, `--flag=false` as its opposite or not at all, `-o=yaml` as `-o yaml`."""
+def _normalize_flags(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
+    """Rewrite `--flag=true` as `--flag`, `--flag=false` as its negation or nothing, and `-o=yaml` as `-o yaml`."""
     command: click.Command = group
     options: dict[str, click.Option] = {}
-    plain: list[str] = []
+    normalized: list[str] = []
     for i, word in enumerate(words):
         if word == "--":
-            return [*plain, *words[i:]]
+            return [*normalized, *words[i:]]
         if not word.startswith("-") and isinstance(command, click.Group):
             command = command.get_command(context, word) or command
             for option in command.params:
@@ -101,11 +101,11 @@ def _plain(group: click.Group, context: click.Context, words: Sequence[str]) -> 
         name, equals, value = word.partition("=")
         known = options.get(name)
         if known is None or not equals:
-            plain.append(word)
+            normalized.append(word)
         elif known.is_flag and value in ("true", "false"):
-            plain += [name] if value == "true" else known.secondary_opts[:1]
+            normalized += [name] if value == "true" else known.secondary_opts[:1]
         elif name.startswith("--"):
-            plain.append(word)
+            normalized.append(word)
         else:
-            plain += [name, value]
-    return plain
+            normalized += [name, value]
+    return normalized

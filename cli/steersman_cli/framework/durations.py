@@ -10,18 +10,14 @@ from steersman_common.durations import parse_duration
 
 
 def seconds_of(text: str) -> float:
-    """How many seconds that is.
-
-    Raises:
-        click.UsageError: it is not a duration.
-    """
+    """Parse a duration into seconds. Raises click.UsageError."""
     try:
         return parse_duration(text, default_unit="s")
     except ValueError as error:
         raise click.UsageError(str(error)) from None
 
 
-class _Duration(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
+class _Duration(click.ParamType):  # type: ignore[type-arg]  # not generic in older releases of click
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:

@@ -35,11 +35,11 @@ def print_errors(*errors: Exception) -> None:
         print_line(line, err=True)
 
 
-def with_context(what: str, error: ApiError) -> ApiError:
-    """The same error, saying what was being done: `error when creating "web.yaml": …`."""
+def with_context(context: str, error: ApiError) -> ApiError:
+    """Copy an error, with a prefix such as `error when creating "web.yaml"` before its message."""
     return ApiError(
         error.reason,
-        f"{what}: {error.message}",
+        f"{context}: {error.message}",
         code=error.code,
         group=error.group,
         kind=error.kind,
@@ -64,7 +64,7 @@ def _api_error_message(error: ApiError) -> str:
 
 
 def cause_lines(error: ApiError) -> list[str]:
-    """What is wrong, a line for each cause."""
+    """Return one line for each cause of an error, or else its message."""
     return list(dict.fromkeys(f"{cause.field}: {cause.message}" for cause in error.causes)) or [error.message]
 
 
@@ -88,5 +88,5 @@ def _usage_error_message(error: click.ClickException) -> str:
 
 
 def _lowered(text: str) -> str:
-    """Click begins its own sentences with a capital and ends them with a full stop."""
+    """Remove the capital letter and full stop of click's own messages, to match kubectl's style."""
     return re.sub(r"^(Missing|Invalid|Got|No) ", lambda match: match[0].lower(), text).removesuffix(".")

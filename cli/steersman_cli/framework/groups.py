@@ -1,7 +1,7 @@
 """Command groups that import their commands on demand, and that other distributions can extend.
 
-An entry point of the group `steersman.commands` is a command of `steer`, one of `steersman.commands.cluster` a command
-of `steer cluster`. The lab adds its commands so.
+The entry-point group `steersman.commands` adds commands to `steer`, and `steersman.commands.cluster` adds commands to
+`steer cluster`. The lab registers its commands this way.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ class LazyGroup(click.Group):
     """A group that imports the module of a command only when the command is needed.
 
     Args:
-        modules: command -> module below `steersman_cli.commands`. There it has the command's name with _ for -, and a
-            trailing _ where Python claims the name.
+        modules: command -> module below `steersman_cli.commands`. The command's function is named after the command,
+            with _ for -, and with a trailing _ if Python already uses the name.
         aliases: other names of commands.
         sections: heading -> the commands that help lists under it. The remaining commands are listed last.
     """
@@ -84,8 +84,8 @@ class LazyGroup(click.Group):
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         if self.get_command(ctx, args[0]) is None:
-            where = "" if ctx.parent else f' for "{ctx.info_name}"'
-            raise click.UsageError(f'unknown command "{args[0]}"{where}', ctx)
+            suffix = "" if ctx.parent else f' for "{ctx.info_name}"'
+            raise click.UsageError(f'unknown command "{args[0]}"{suffix}', ctx)
         return super().resolve_command(ctx, args)
 
 
@@ -109,13 +109,13 @@ class ExtensibleGroup(LazyGroup):
         return sorted({*super().list_commands(ctx), *self.added()})
 
     def added(self) -> set[str]:
-        """The names of the commands that others add."""
+        """Return the names of the commands that entry points add."""
         return {point.name for point in _entry_points(self.extensions)}
 
     def _load(self, ctx: click.Context, name: str) -> click.Command | None:
-        own = super()._load(ctx, name)
-        if own is not None:
-            return own
+        built_in = super()._load(ctx, name)
+        if built_in is not None:
+            return built_in
         for point in _entry_points(self.extensions):
             if point.name == name:
                 command: click.Command = point.load()

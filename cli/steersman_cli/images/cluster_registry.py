@@ -153,7 +153,7 @@ class ClusterRegistry:
 
     @contextmanager
     def blob(self, image: Reference, digest: str) -> Iterator[io.BufferedReader]:
-        """A layer or configuration, to be read. Raises ApiError."""
+        """Open a layer or configuration for reading. Raises ApiError."""
         with _as_api_error():
             response = self._client.request("GET", self._repository(image), f"blobs/{digest}")
         with response:
@@ -178,7 +178,7 @@ class ClusterRegistry:
             self._client.put_blob(self._repository(image), digest, size, lambda: content, query=f"?size={size}")
 
     def put_manifest(self, image: Reference, media_type: str, data: bytes, target: str = "") -> None:
-        """Add a manifest; under a tag, its image has that name from then on. Raises ApiError."""
+        """Upload a manifest. If the target is a tag, the tag then refers to this manifest. Raises ApiError."""
         with _as_api_error():
             self._client.put_manifest(self._repository(image), target or image.target, media_type, data)
 

@@ -44,7 +44,7 @@ class Invoker:
         return self.uid != os.getuid()
 
     def select(self, *names: str) -> dict[str, str]:
-        """Those of the named variables that are set."""
+        """Return the named variables that are set."""
         return {name: self.environment[name] for name in names if self.environment.get(name)}
 
     @contextmanager
@@ -67,17 +67,17 @@ class Invoker:
 
 def current() -> Invoker:
     """The user who started this process: the one who called sudo, or else the process's own."""
-    own = {name: os.environ[name] for name in VARIABLES if name in os.environ}
+    variables = {name: os.environ[name] for name in VARIABLES if name in os.environ}
     if os.getuid() == 0:
         with suppress(KeyError, ValueError):
             account = pwd.getpwuid(int(os.environ["SUDO_UID"]))
             before_sudo = _environment_of_sudo()  # sudo clears the environment for root, too
             if "PATH" in before_sudo:  # sudo sets a PATH of its own; the user's has their credential helpers
-                own.pop("PATH", None)
-            own = before_sudo | own
+                variables.pop("PATH", None)
+            variables = before_sudo | variables
             if account.pw_uid != 0:
-                return Invoker(account.pw_name, account.pw_uid, account.pw_gid, Path(account.pw_dir), own)
-    return Invoker("", os.getuid(), os.getgid(), Path.home(), own)
+                return Invoker(account.pw_name, account.pw_uid, account.pw_gid, Path(account.pw_dir), variables)
+    return Invoker("", os.getuid(), os.getgid(), Path.home(), variables)
 
 
 def _environment_of_sudo() -> dict[str, str]:

@@ -45,7 +45,7 @@ ROOTS_PATH: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 def complete_path() -> None:
     """Add the directories of root's programs to the PATH of this process and its children."""
     path = os.environ.get("PATH", os.defpath).split(os.pathsep)
-    os.environ["PATH"] = os.pathsep.join([*path, *(folder for folder in ROOTS_PATH if folder not in path)])
+    os.environ["PATH"] = os.pathsep.join([*path, *(directory for directory in ROOTS_PATH if directory not in path)])
 
 
 def find(program: str, path: str | None = None) -> str | None:

@@ -1,4 +1,4 @@
-"""Judges what the cluster says about itself: its members, its nodes' conditions, and the agents' host checks. Pure."""
+"""Derives findings from the members' status, the nodes' conditions and the agents' host checks. Pure."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ MAX_NAMES: Final = 5
 def judge_members(members: cluster_pb2.MembersResponse) -> list[Finding]:
     check = "members"
     health = f"{members.well} of {members.voters} voting members healthy"
-    everyone: list[cluster_pb2.Member | cluster_pb2.EtcdMember] = [*members.members, *members.etcd]
+    all_members: list[cluster_pb2.Member | cluster_pb2.EtcdMember] = [*members.members, *members.etcd]
     findings = []
-    for member in everyone:
+    for member in all_members:
         name = f"etcd member {member.name}" if isinstance(member, cluster_pb2.EtcdMember) else member.name
         if member.problem or not member.reachable:
             message = (
@@ -92,15 +92,15 @@ def judge_host_events(events: Sequence[dict[str, Any]], nodes: Sequence[Node]) -
     for event in sorted(
         relevant, key=lambda event: (event.get("lastTimestamp") or "", event["reason"] != HOST_CHECKED)
     ):
-        of_node = current.get(event["involvedObject"].get("name"), {})
+        node_problems = current.get(event["involvedObject"].get("name"), {})
         if event["reason"] == HOST_CHECKED:
-            of_node.clear()
+            node_problems.clear()
         else:
             check, _, text = event.get("message", "").partition(": ")
-            of_node[check] = text
+            node_problems[check] = text
     affected: dict[tuple[str, str], list[str]] = {}
-    for name, of_node in current.items():
-        for problem in of_node.items():
+    for name, node_problems in current.items():
+        for problem in node_problems.items():
             affected.setdefault(problem, []).append(name)
     findings = []
     for (check, text), names in affected.items():

@@ -57,7 +57,7 @@ class Authorizer:
         self._lock = threading.Lock()
 
     def header(self, server: Origin) -> str:
-        """What to send to a server; empty until it has asked."""
+        """Return the Authorization header for a server. It is empty until the server has sent a challenge."""
         return self._headers.get(server, "")
 
     def answer(self, response: Response, sent: str, scope: str) -> bool:
@@ -91,7 +91,7 @@ class Authorizer:
             form = {"Content-Type": "application/x-www-form-urlencoded"}
             response = self._transport.send("POST", realm, form, urlencode(fields).encode())
         else:
-            query = urlencode([*fields, *(("scope", each) for each in scopes)])
+            query = urlencode([*fields, *(("scope", name) for name in scopes)])
             response = self._get(f"{realm}{'&' if '?' in realm else '?'}{query}", credentials)
         if response.status >= 300:
             raise refusal(response, "token service")

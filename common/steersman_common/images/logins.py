@@ -92,7 +92,7 @@ def _normalised(host: str) -> str:
     return "docker.io" if host.lower() in DOCKER_HUB_NAMES else host.lower()
 
 
-def _place(key: str) -> tuple[str, str]:
+def _parse_key(key: str) -> tuple[str, str]:
     """The host and namespace that a key stands for. The path of a key with a scheme is an API version."""
     host, _, path = key.rpartition("://")[2].partition("/")
     return _normalised(host), "" if "://" in key or path.strip("/") in ("v1", "v2") else path.strip("/")
@@ -100,9 +100,9 @@ def _place(key: str) -> tuple[str, str]:
 
 def _in_configuration(configuration: Mapping[str, Any], host: str, repository: str) -> tuple[str, str] | None:
     entries = configuration.get("auths") or {}
-    keys = [key for key in entries if _place(key)[0] == host and _is_within(repository, _place(key)[1])]
-    keys.sort(key=lambda key: (-len(_place(key)[1]), key != DOCKER_HUB_KEY, key != host))
-    helpers = {_place(key)[0]: helper for key, helper in (configuration.get("credHelpers") or {}).items()}
+    keys = [key for key in entries if _parse_key(key)[0] == host and _is_within(repository, _parse_key(key)[1])]
+    keys.sort(key=lambda key: (-len(_parse_key(key)[1]), key != DOCKER_HUB_KEY, key != host))
+    helpers = {_parse_key(key)[0]: helper for key, helper in (configuration.get("credHelpers") or {}).items()}
     if helper := helpers.get(host, configuration.get("credsStore")):
         for server in dict.fromkeys((DOCKER_HUB_KEY if host == "docker.io" else host, *keys)):
             if (login := _ask_helper(helper, server)) is not None:

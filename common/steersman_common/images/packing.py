@@ -26,8 +26,10 @@ _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
 
 @contextmanager
 def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
-    """A seekable file with the contents of another, which may be compressed. Raises ValueError: it is damaged, or
-    expands too much. `allowed` is the size to which any file may expand, if that is not the usual 1 GiB.
+    """Yield the decompressed contents of a file as a seekable file. Uncompressed files are yielded unchanged.
+
+    `allowed` overrides the 1 GiB to which any file may expand. Raises ValueError if the file is corrupt or expands too
+    much.
     """
     start = file.read(6)
     size = file.seek(0, os.SEEK_END)

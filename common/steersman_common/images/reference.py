@@ -78,10 +78,10 @@ def parse(text: str) -> Reference:
     if not _DOMAIN.fullmatch(domain):
         raise _invalid(text, f"{domain!r} is not a registry (host or host:port)")
     if not _PATH.fullmatch(path):
-        what = (
+        problem = (
             "the repository name must be lower case" if path != path.lower() else f"{path!r} is not a repository name"
         )
-        raise _invalid(text, what)
+        raise _invalid(text, problem)
     if len(domain) + 1 + len(path) > _MAX_NAME:
         raise _invalid(text, f"the repository name is longer than {_MAX_NAME} characters")
     if colon and not _TAG.fullmatch(tag):

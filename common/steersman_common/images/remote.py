@@ -90,7 +90,7 @@ class RemoteImage:
 
     def resolve(self, target: str) -> str:
         """The digest of the image's top manifest; see Client.resolve."""
-        answer, self.login = self._first(
+        answer, self.login = self._try_clients(
             self._resolvers, lambda client: (client.resolve(self._repository, target), client.credentials)
         )
         if isinstance(answer, str):
@@ -102,7 +102,7 @@ class RemoteImage:
     def manifest(self, digest: str) -> Manifest:
         """A manifest by its digest."""
         if digest not in self._manifests:
-            self._manifests[digest] = self._first(self._clients, lambda client: self._fetch(client, digest))
+            self._manifests[digest] = self._try_clients(self._clients, lambda client: self._fetch(client, digest))
         return self._manifests[digest]
 
     def _fetch(self, client: Client, digest: str) -> Manifest:
@@ -126,11 +126,11 @@ class RemoteImage:
             except RegistryError as error:
                 failures.append((client, error))
             else:
-                self._note(failures, client)
+                self._record_failures(failures, client)
                 return
         raise _error_to_report(failures)
 
-    def _first(self, clients: Sequence[Client], call: Callable[[Client], T]) -> T:
+    def _try_clients(self, clients: Sequence[Client], call: Callable[[Client], T]) -> T:
         failures: list[tuple[Client, RegistryError]] = []
         for client in self._candidates(clients, failures):
             try:
@@ -138,7 +138,7 @@ class RemoteImage:
             except RegistryError as error:
                 failures.append((client, error))
             else:
-                self._note(failures, client)
+                self._record_failures(failures, client)
                 return result
         raise _error_to_report(failures)
 
@@ -148,7 +148,7 @@ class RemoteImage:
             if not any(other.endpoint is client.endpoint and not error.denied for other, error in failures):
                 yield client
 
-    def _note(self, failures: Sequence[tuple[Client, RegistryError]], working: Client) -> None:
+    def _record_failures(self, failures: Sequence[tuple[Client, RegistryError]], working: Client) -> None:
         """Remember what failed before `working` succeeded."""
         for client, error in failures:
             if client.endpoint is working.endpoint:
@@ -161,7 +161,7 @@ class RemoteImage:
 
 
 def _error_to_report(failures: Sequence[tuple[Client, RegistryError]]) -> RegistryError:
-    """The failure to report."""
+    """Return the last endpoint's first error, and log the errors of the other endpoints."""
     last = failures[-1][0].endpoint
     for client, error in failures:
         if client.endpoint is not last:

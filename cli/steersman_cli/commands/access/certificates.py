@@ -13,7 +13,7 @@ from steersman_cli.framework.output import print_line
 from steersman_cli.framework.session import Session
 
 RESOURCE: Final = "certificatesigningrequests"
-# Condition, and what excludes it.
+# For each verb: the condition to add, and the condition that conflicts with it.
 DECISIONS: Final = {"approve": ("Approved", "Denied"), "deny": ("Denied", "Approved")}
 
 
@@ -31,10 +31,10 @@ async def _decide(session: Session, client: AsyncClient, name: str, verb: str) -
     kind, opposite = DECISIONS[verb]
     document = await client.get(RESOURCE, name, "", timeout=session.timeout)
     conditions = document.setdefault("status", {}).setdefault("conditions", [])
-    present = {condition["type"] for condition in conditions}
-    if opposite in present:
+    existing = {condition["type"] for condition in conditions}
+    if opposite in existing:
         raise click.ClickException(f'certificate signing request "{name}" is already {opposite}')
-    if kind not in present:
+    if kind not in existing:
         now = rfc3339(SystemClock().now())
         conditions.append(
             {

@@ -297,8 +297,8 @@ def restore(
         print_json(msgspec.to_builtins(outcome))
     else:
         for line in (
-            *(f"{what} restored" for what in outcome.restored),
-            *(f"{what} unchanged" for what in outcome.unchanged),
+            *(f"{item} restored" for item in outcome.restored),
+            *(f"{item} unchanged" for item in outcome.unchanged),
         ):
             print_line(line)
         if control_plane:

@@ -48,7 +48,7 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
     Examples:
       steer cluster rotate-encryption --timeout 10m
     """
-    patience = seconds_of(timeout)
+    timeout_s = seconds_of(timeout)
 
     async def work(client: AsyncClient) -> pb.EncryptionStatusResponse:
         request = pb.RotateEncryptionRequest()
@@ -57,16 +57,16 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
         )
         requested = answer.requested
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(timeout_s):
                 while not (answer.done and answer.requested >= requested):
                     await asyncio.sleep(POLL_S)
                     answer = await client.transport.unary(
                         "Encryption", "EncryptionStatus", pb.EncryptionStatusRequest(), timeout=session.timeout
                     )
         except TimeoutError:
-            late = ", ".join(member.name for member in answer.members if member.rewritten < requested)
+            unfinished = ", ".join(member.name for member in answer.members if member.rewritten < requested)
             raise click.ClickException(
-                f"re-encryption on {late} did not finish within {timeout} and continues in the background; check it "
+                f"re-encryption on {unfinished} did not finish within {timeout} and continues in the background; check it "
                 "with `steer cluster encryption`"
             ) from None
         return answer

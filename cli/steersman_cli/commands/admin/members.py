@@ -74,8 +74,8 @@ def lag(answer: pb.MembersResponse, member: pb.Member) -> int:
 def fault_tolerance(answer: pb.MembersResponse) -> str:
     """One sentence that says how many more voters can fail."""
     spare = answer.well - answer.majority
-    who = "etcd voters" if answer.etcd else "voters"
-    voters = f"{answer.well} of {answer.voters} {who} are healthy, quorum is {answer.majority}"
+    noun = "etcd voters" if answer.etcd else "voters"
+    voters = f"{answer.well} of {answer.voters} {noun} are healthy, quorum is {answer.majority}"
     if spare < 0:
         return f"{voters}: quorum is lost, so writes fail"
     return f"{voters}: {spare} more can fail" if spare else f"{voters}: no further failure is tolerated"

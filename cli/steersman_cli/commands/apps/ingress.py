@@ -72,14 +72,14 @@ def check(session: Session, files: tuple[str, ...], recursive: bool, nginx_confi
     if nginx_config != NGINX_CONFIG and nginx_config not in config_maps:
         raise click.ClickException(f"the ConfigMap {nginx_config} was not found: check --nginx-config")
     classes = _nginx_classes(manifests)
-    every = [obj for obj, _ in objects if isinstance(obj, Ingress)]
-    served = [obj for obj in every if rules.served_by_nginx(obj, classes)]
+    ingresses = [obj for obj, _ in objects if isinstance(obj, Ingress)]
+    served = [obj for obj in ingresses if rules.served_by_nginx(obj, classes)]
     findings: list[Difference] = rules.differences(
         served, config_maps.get(nginx_config), lambda key: config_maps[key].data if key in config_maps else None
     )
     sources = {id(obj): source for obj, source in objects}
     rows = [_row(finding, sources.get(id(finding.obj), "")) for finding in findings]
-    skipped = [obj.key for obj in every if not rules.served_by_nginx(obj, classes)]
+    skipped = [obj.key for obj in ingresses if not rules.served_by_nginx(obj, classes)]
     config = nginx_config if nginx_config in config_maps else None
     if output == "json":
         print_json({"checked": len(served), "skipped": skipped, "nginxConfig": config, "differences": rows})
@@ -114,19 +114,19 @@ def _typed(manifests: Iterable[Manifest]) -> Iterator[tuple[KubeObject, str]]:
         view = VIEWS.get(document["kind"])
         if view is None:
             continue
-        where = f"{manifest.source}: {view.KIND} {manifest.name}"
+        location = f"{manifest.source}: {view.KIND} {manifest.name}"
         if document.get("apiVersion", view.API_VERSION) != view.API_VERSION:
-            raise click.ClickException(f"{where}: {document['apiVersion']} is not served: use {view.API_VERSION}")
+            raise click.ClickException(f"{location}: {document['apiVersion']} is not served: use {view.API_VERSION}")
         document = _without_nulls(document)
         document["metadata"] = {"namespace": "default", **document.get("metadata", {})}
         try:
             yield view.from_dict(document), manifest.source
         except msgspec.ValidationError as error:
-            raise click.ClickException(f"{where}: {error}") from None
+            raise click.ClickException(f"{location}: {error}") from None
 
 
 def _without_nulls(value: Any) -> Any:
-    """As the API server reads a manifest: charts often leave `annotations:` empty."""
+    """Drop null fields, as the API server does. Charts often leave `annotations:` empty."""
     if isinstance(value, dict):
         return {key: _without_nulls(item) for key, item in value.items() if item is not None}
     return list(map(_without_nulls, value)) if isinstance(value, list) else value
@@ -172,8 +172,10 @@ def _scalars(node: yaml.Node, seen: set[int]) -> Iterator[yaml.ScalarNode]:
 
 def _print(rows: list[dict[str, Any]], checked: int, skipped: list[str], config: str | None) -> None:
     for row in rows:
-        place = ":".join(str(part) for part in (row["file"], row["line"]) if part)
-        print_line(": ".join(filter(None, (place, row["severity"], row["object"] or "all Ingresses", row["message"]))))
+        location = ":".join(str(part) for part in (row["file"], row["line"]) if part)
+        print_line(
+            ": ".join(filter(None, (location, row["severity"], row["object"] or "all Ingresses", row["message"])))
+        )
     if skipped:
         print_line(f"Not checked, because they have another class: {', '.join(skipped)}")
     if config is None:

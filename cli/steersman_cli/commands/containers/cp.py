@@ -40,40 +40,39 @@ def cp(session: Session, source: str, target: str, container: str, no_preserve: 
 async def _copy(
     session: Session, client: AsyncClient, source: str, target: str, container: str, *, preserve: bool
 ) -> None:
-    there, here = _parse_remote_path(source), _parse_remote_path(target)
-    if (there is None) == (here is None):
-        missing = "remote" if there is None else "local"
+    remote_source, remote_target = _parse_remote_path(source), _parse_remote_path(target)
+    if (remote_source is None) == (remote_target is None):
+        missing = "remote" if remote_source is None else "local"
         raise click.ClickException(f"one of src or dest must be a {missing} file specification")
-    namespace, name, path = there or here or ("", "", "")
+    namespace, name, path = remote_source or remote_target or ("", "", "")
     if not path:
         raise click.ClickException("filepath can not be empty")
     pod = await client.get(Pod, name, namespace or session.namespace)
-    chosen = container_of(pod, container)
-    if there is not None:
-        left_out = await streams.copy_from(
-            client, pod.name, path, Path(target), namespace=pod.namespace, container=chosen
+    container_name = container_of(pod, container)
+    if remote_source is not None:
+        skipped = await streams.copy_from(
+            client, pod.name, path, Path(target), namespace=pod.namespace, container=container_name
         )
         reason = f"it is neither a file nor a directory below {path}"
         if sys.platform == "win32":
             reason += ", or Windows does not allow its name"
-        for name in left_out:
+        for name in skipped:
             print_line(f"warning: skipping {name}: {reason}", err=True)
         return
     if not Path(source).exists():  # noqa: ASYNC240 - a stat
         raise click.ClickException(f"{source} doesn't exist in local filesystem")
     await streams.copy_to(
-        client, pod.name, Path(source), path, namespace=pod.namespace, container=chosen, preserve=preserve
+        client, pod.name, Path(source), path, namespace=pod.namespace, container=container_name, preserve=preserve
     )
 
 
 def _parse_remote_path(text: str) -> tuple[str, str, str] | None:
-    """Namespace, pod and path of `[NAMESPACE/]POD:PATH`; None: it is a local path."""
-    where, colon, path = text.partition(":")
-    if not colon or text.startswith((".", "/")) or where.count("/") > 1:
+    """Split `[NAMESPACE/]POD:PATH` into its three parts. Return None for a local path."""
+    prefix, colon, path = text.partition(":")
+    if not colon or text.startswith((".", "/")) or prefix.count("/") > 1:
         return None
-    if sys.platform == "win32" and re.fullmatch(
-        r"[A-Za-z]|.*\\.*", where
-    ):  # a drive; write NAMESPACE/c:… for a pod "c"
+    # A Windows drive letter. For a pod named "c", write NAMESPACE/c:PATH.
+    if sys.platform == "win32" and re.fullmatch(r"[A-Za-z]|.*\\.*", prefix):
         return None
-    namespace, _, pod = where.rpartition("/")
+    namespace, _, pod = prefix.rpartition("/")
     return namespace, pod, path

@@ -31,7 +31,7 @@ def exec_(session: Session, stdin: bool, terminal: bool, container: str, both: b
       steer exec deploy/web -- hostname
       steer exec -it web-1 -c app -- sh
     """
-    what, options, command = _exec_words(words)
+    target_words, options, command = _exec_words(words)
     stdin |= both or options["stdin"]
     terminal |= both or options["tty"]
     if not command:
@@ -42,7 +42,7 @@ def exec_(session: Session, stdin: bool, terminal: bool, container: str, both: b
         terminal = False
 
     async def work(client: AsyncClient) -> int:
-        target, name = await pod_target(session, client, what)
+        target, name = await pod_target(session, client, target_words)
         pod = (await pods_of(session, client, target, name))[0]
         start = pb.ExecStart(
             namespace=pod.namespace,
@@ -65,7 +65,7 @@ def exec_(session: Session, stdin: bool, terminal: bool, container: str, both: b
 def _exec_words(words: tuple[str, ...]) -> tuple[list[str], dict[str, Any], list[str]]:
     """Split `deploy/web -it -- sh -c …`: the target, the options after it, and the command."""
     options: dict[str, Any] = {"stdin": False, "tty": False, "container": ""}
-    what: list[str] = []
+    target_words: list[str] = []
     rest = list(words)
     while rest and rest[0] != "--":
         word = rest.pop(0)
@@ -79,8 +79,8 @@ def _exec_words(words: tuple[str, ...]) -> tuple[list[str], dict[str, Any], list
         elif word.startswith("-"):
             raise click.UsageError(f"unknown flag: {word}. Put the container's command after --")
         else:
-            what.append(word)
+            target_words.append(word)
     command = rest[1:]
-    if not command and len(what) > 1:  # without --: the first word is the pod
-        what, command = what[:1], what[1:]
-    return what, options, command
+    if not command and len(target_words) > 1:  # without --: the first word is the pod
+        target_words, command = target_words[:1], target_words[1:]
+    return target_words, options, command

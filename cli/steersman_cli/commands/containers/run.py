@@ -23,12 +23,12 @@ from steersman_cli.framework.output import print_line
 from steersman_cli.framework.overrides import overridden, overrides_option
 from steersman_cli.framework.session import Session, Target
 
-RESTARTS: Final = ("Always", "OnFailure", "Never")
+RESTART_POLICIES: Final = ("Always", "OnFailure", "Never")
 _IMAGE: Final = re.compile(r"[A-Za-z0-9][\w.:/@\-]*")
 
 
 def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
-    """The pod that the words and options describe. Raises click.ClickException."""
+    """Build the pod from the command's arguments and options. Raises click.ClickException."""
     if _IMAGE.fullmatch(options["image"]) is None:
         raise click.ClickException(f'Invalid image name "{options["image"]}": invalid reference format')
     container: Document = {"name": name, "image": options["image"], "resources": {}}
@@ -49,11 +49,13 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
         container |= {"stdin": True} | ({} if options["leave_stdin_open"] else {"stdinOnce": True})
     if options["tty"]:
         container["tty"] = True
-    notes = {"annotations": parse_pairs(",".join(options["annotations"]))} if options["annotations"] else {}
+    extra_metadata = {"annotations": parse_pairs(",".join(options["annotations"]))} if options["annotations"] else {}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": meta(name, labels=parse_pairs(options["labels"]) if options["labels"] else {"run": name}, **notes),
+        "metadata": meta(
+            name, labels=parse_pairs(options["labels"]) if options["labels"] else {"run": name}, **extra_metadata
+        ),
         "spec": {"containers": [container], "dnsPolicy": "ClusterFirst", "restartPolicy": options["restart"]},
         "status": {},
     }
@@ -73,7 +75,11 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
 @click.option("-l", "--labels", default="", metavar="KEY=VALUE,…", help="Labels for the pod.  [default: run=NAME]")
 @list_option("--annotations", metavar="KEY=VALUE", text="Annotations for the pod.")
 @click.option(
-    "--restart", default="Always", show_default=True, metavar="|".join(RESTARTS), help="Restart policy of the pod."
+    "--restart",
+    default="Always",
+    show_default=True,
+    metavar="|".join(RESTART_POLICIES),
+    help="Restart policy of the pod.",
 )
 @click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never.")
 @click.option("--privileged", is_flag=True, help="Run the container in privileged mode.")
@@ -107,7 +113,7 @@ def run(session: Session, /, words: tuple[str, ...], how: WriteOptions, **option
     if not words:
         raise click.UsageError("NAME is required for run")
     attach = options["stdin"] if options["attach"] is None else options["attach"]
-    if options["restart"] not in RESTARTS:
+    if options["restart"] not in RESTART_POLICIES:
         raise click.UsageError(f"invalid restart policy: {options['restart']}")
     if options["tty"] and not options["stdin"]:
         raise click.UsageError("-i/--stdin is required for containers with -t/--tty=true")
@@ -155,7 +161,7 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
     """Relay the pod's streams until it ends; return its exit code if it is not restarted."""
     try:
         async with asyncio.timeout(options["pod_running_timeout"]):
-            pod = await _wait_for_pod(session, client, name, begun=True)
+            pod = await _wait_for_pod(session, client, name, or_running=True)
     except TimeoutError:
         raise click.ClickException("timed out waiting for the condition") from None
     container = pod.spec.containers[0].name
@@ -165,7 +171,7 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
         await follow(client, pod, container, stdin=options["stdin"], terminal=options["tty"], quiet=options["quiet"])
     if options["restart"] != "Never" or options["leave_stdin_open"]:
         return 0
-    pod = await _wait_for_pod(session, client, name, begun=False)
+    pod = await _wait_for_pod(session, client, name, or_running=False)
     ended = pod.status.container_statuses[0].state.terminated if pod.status.container_statuses else None
     if ended is None or not ended.exit_code:
         return 0 if pod.status.phase == "Succeeded" else 1
@@ -173,21 +179,21 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
     return int(ended.exit_code)
 
 
-async def _wait_for_pod(session: Session, client: AsyncClient, name: str, *, begun: bool) -> Pod:
-    """Wait until the pod has finished or, with `begun`, is running."""
+async def _wait_for_pod(session: Session, client: AsyncClient, name: str, *, or_running: bool) -> Pod:
+    """Wait until the pod has finished or, with `or_running`, is running."""
     async for event in client.watch(Pod, session.namespace, fields=f"metadata.name={name}"):
         pod: Pod = event.object
         if event.type == "DELETED":
             raise click.ClickException(f'pod "{name}" was deleted')
-        if pod.finished or (begun and pod.status.phase == "Running"):
+        if pod.finished or (or_running and pod.status.phase == "Running"):
             return pod
     raise AssertionError("the watch ended unexpectedly")
 
 
 async def _delete_objects(session: Session, client: AsyncClient, documents: list[Document], *, quiet: bool) -> None:
     kinds = [await session.kind(client, document["kind"]) for document in documents]
-    chosen = [
+    selected = [
         (Target(info, (document["metadata"]["name"],)), session.namespace)
         for info, document in zip(kinds, documents, strict=True)
     ]
-    await Deletion(missing_is_fine=True, quiet=quiet).run(session, client, chosen)
+    await Deletion(missing_is_fine=True, quiet=quiet).run(session, client, selected)

@@ -33,7 +33,7 @@ def events(context: click.Context, /, subject: str, types: str, watch: bool, **o
         (target,) = session.run(lambda client: targets(session, client, [subject]))
         selectors += [f"involvedObject.kind={target.info.kind}", f"involvedObject.name={target.names[0]}"]
     sort_by = "" if watch else ".lastTimestamp"
-    found: int = context.invoke(
+    exit_code: int = context.invoke(
         get, what=("events",), field_selector=",".join(selectors), watch=watch, sort_by=sort_by, **options
     )
-    return found
+    return exit_code

@@ -20,7 +20,7 @@ PATCH_TYPES: Final = ("json", "merge", "strategic")
 
 
 def _patch_of(text: str) -> Any:
-    """The patch as it is sent: JSON as it stands, which the server validates; YAML converted to JSON."""
+    """Parse a YAML patch. A JSON patch is passed on as bytes, and the server validates it."""
     if text.lstrip().startswith(("{", "[")):
         return text.encode()
     try:
@@ -90,10 +90,10 @@ def patch(
 
     async def work(client: AsyncClient) -> int:
         if files:
-            chosen = await targets_of(session, client, read_manifests(files, recursive=recursive))
+            selected = await targets_of(session, client, read_manifests(files, recursive=recursive))
         else:
             target, name = await single_target(session, client, what)
-            chosen = [(Target(target.info, (name,)), namespace_for(target.info, session))]
-        return await run_all(("", change(client, *each_one)) for each_one in chosen)
+            selected = [(Target(target.info, (name,)), namespace_for(target.info, session))]
+        return await run_all(("", change(client, *item)) for item in selected)
 
     return session.run(work)

@@ -27,42 +27,44 @@ from steersman_common.gojson import go_json
 class WriteOptions:
     """How one command writes and reports the result."""
 
-    dry_run: str = "none"  # "server": all but the write; "client": nothing is even asked
+    dry_run: str = "none"  # "server" sends the request without persisting it, and "client" only prints
     output: str | None = None
     managed: bool = False
     field_manager: str = FIELD_MANAGER
     save_config: bool = False
 
     def options(self, client: AsyncClient, validation: str = "") -> pb.WriteOptions:
-        """What goes with every request."""
+        """Build the write options of a request."""
         options = client.options(dry_run=self.dry_run == "server", validation=validation)
         options.field_manager = self.field_manager
         return options
 
     def prepared(self, document: Document) -> Document:
-        """The document as it is sent: with itself in an annotation, if a later `apply` needs to know it."""
+        """Add the last-applied annotation if --save-config was passed."""
         if not self.save_config:
             return document
         metadata = document.get("metadata") or {}
         annotations = {**(metadata.get("annotations") or {}), LAST_APPLIED: last_applied_json(document)}
         return {**document, "metadata": {**metadata, "annotations": annotations}}
 
-    def print_result(self, document: Document, done: str) -> None:
-        """Show the object in the requested format, or say what was done to it."""
+    def print_result(self, document: Document, outcome: str) -> None:
+        """Print the object in the requested format, or else its name and the outcome, such as "created"."""
         if self.output:
             print_documents([document], self.output, single=True, managed=self.managed)
             return
-        note = {"server": " (server dry run)", "client": " (dry run)"}.get(self.dry_run, "")
-        print_line(f"{label_of(document['apiVersion'], document['kind'], document['metadata']['name'])} {done}{note}")
+        suffix = {"server": " (server dry run)", "client": " (dry run)"}.get(self.dry_run, "")
+        print_line(
+            f"{label_of(document['apiVersion'], document['kind'], document['metadata']['name'])} {outcome}{suffix}"
+        )
 
     async def create(
-        self, session: Session, client: AsyncClient, document: Document, done: str = "created", validation: str = ""
+        self, session: Session, client: AsyncClient, document: Document, outcome: str = "created", validation: str = ""
     ) -> None:
         """Create one object and report it. Raises ApiError."""
         if self.dry_run == "client":
-            self.print_result(self.prepared(document), done)
+            self.print_result(self.prepared(document), outcome)
         else:
-            self.print_result(await self.request(session, client, document, validation), done)
+            self.print_result(await self.request(session, client, document, validation), outcome)
 
     async def request(
         self, session: Session, client: AsyncClient, document: Document, validation: str = ""
@@ -79,7 +81,7 @@ class WriteOptions:
 
 
 async def _with_namespace(session: Session, client: AsyncClient, document: Document) -> Document:
-    """The document with the namespace that it will be in, which kubectl notes too."""
+    """Fill in a namespaced object's namespace, because kubectl includes it in the last-applied annotation."""
     metadata = document.get("metadata") or {}
     kind = document.get("kind"), document.get("apiVersion")
     if metadata.get("namespace") or not any(
@@ -90,7 +92,7 @@ async def _with_namespace(session: Session, client: AsyncClient, document: Docum
 
 
 def last_applied_json(manifest: Document, namespace: str = "") -> str:
-    """A manifest as the annotation holds it, the same bytes as kubectl's: with its namespace, without the annotation."""
+    """Serialize a manifest for the last-applied annotation, byte for byte as kubectl does."""
     metadata = {**({"namespace": namespace} if namespace else {}), **(manifest.get("metadata") or {})}
     others = {key: value for key, value in (metadata.get("annotations") or {}).items() if key != LAST_APPLIED}
     plain = {**manifest, "metadata": {**metadata, "annotations": others}}
@@ -107,7 +109,7 @@ async def send_write(session: Session, client: AsyncClient, method: str, request
 
 
 def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
-    """`--dry-run`; `client` where the object is known without a cluster."""
+    """Add `--dry-run`. Set `client` if the command can compute its result without the server."""
     choices = ["none", "server", "client"] if client else ["none", "server"]
     text = (
         "With server, send the request without persisting it. With client, only print the result."
@@ -118,7 +120,7 @@ def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
 
 
 def write_options(manager: str, *, client: bool = True, save_config: bool = False) -> Callable[[F], F]:
-    """The options of a command that writes, handed to it as one `how`; `manager` owns the fields by default."""
+    """Add the write options, and pass them to the command as `how`. `manager` is the default field manager."""
 
     def decorate(function: F) -> F:
         @functools.wraps(function)
@@ -154,15 +156,15 @@ def write_options(manager: str, *, client: bool = True, save_config: bool = Fals
 
 
 async def run_all(writes: Iterable[tuple[str, Coroutine[Any, Any, None]]]) -> int:
-    """Run several operations, continuing after failures, and report those last; return the exit code.
+    """Run all operations even if some fail. Then print the failures, and return the exit code.
 
-    Each comes with a prefix for its error, such as `error when creating "web.yaml"`, or nothing.
+    Each operation comes with a prefix for its error, such as `error when creating "web.yaml"`. The prefix may be empty.
     """
     failures: list[Exception] = []
-    for what, write in writes:
+    for prefix, write in writes:
         try:
             await write
         except (ApiError, click.ClickException) as error:
-            failures.append(with_context(what, error) if what and isinstance(error, ApiError) else error)
+            failures.append(with_context(prefix, error) if prefix and isinstance(error, ApiError) else error)
     print_errors(*failures)
     return 1 if failures else 0

@@ -98,8 +98,8 @@ class Docker:
 
     @staticmethod
     def _inspect(name: Reference) -> dict[str, Any]:
-        done = subprocess.run(("docker", "image", "inspect", str(name)), capture_output=True, check=False)
-        return dict(json.loads(done.stdout)[0]) if done.returncode == 0 else {}
+        result = subprocess.run(("docker", "image", "inspect", str(name)), capture_output=True, check=False)
+        return dict(json.loads(result.stdout)[0]) if result.returncode == 0 else {}
 
 
 def _load(registry: ClusterRegistry, name: Reference, manifest: image_manifests.Manifest, private: Reference) -> None:
@@ -122,6 +122,6 @@ def _run(
     stdout: IO[bytes] | int = subprocess.DEVNULL,
 ) -> None:
     environment = {**os.environ, **(variables or {})}
-    done = subprocess.run(("docker", *words), check=False, env=environment, stdin=stdin, stdout=stdout)
-    if done.returncode:
-        raise BuildError(f"docker {words[0]} failed with exit code {done.returncode}: see above")
+    result = subprocess.run(("docker", *words), check=False, env=environment, stdin=stdin, stdout=stdout)
+    if result.returncode:
+        raise BuildError(f"docker {words[0]} failed with exit code {result.returncode}: see above")

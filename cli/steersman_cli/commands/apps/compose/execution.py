@@ -52,7 +52,7 @@ def _process_options(command: Any) -> Any:
 
 
 def _environment(settings: Sequence[str]) -> dict[str, str | None]:
-    """A name without a value takes the value that it has here."""
+    """Parse NAME[=VALUE] settings. A bare name takes its value from this process's environment."""
     pairs = (setting.partition("=") for setting in settings)
     return {name: value if equals else os.environ.get(name) for name, equals, value in pairs}
 
@@ -229,9 +229,13 @@ class _Attachment:
 async def _relay(client: AsyncClient, container: Container, *, stdin: bool, terminal: bool) -> None:
     """Relay a container's streams from its start. If it has exited already, its log has them."""
     pod = container.pod
-    where: dict[str, Any] = {"namespace": pod.namespace, "pod": pod.name, "container": pod.spec.containers[0].name}
+    container_ref: dict[str, Any] = {
+        "namespace": pod.namespace,
+        "pod": pod.name,
+        "container": pod.spec.containers[0].name,
+    }
     if stdin and container.state == "running":
-        start = pb.AttachStart(**where, stdin=True, stdout=True, stderr=not terminal, tty=terminal)
+        start = pb.AttachStart(**container_ref, stdin=True, stdout=True, stderr=not terminal, tty=terminal)
         attachment = _Attachment(await client.attach(start))
         try:
             await run_stream(attachment, stdin=True, terminal=terminal)
@@ -243,7 +247,7 @@ async def _relay(client: AsyncClient, container: Container, *, stdin: bool, term
             return
 
     async def copy(stream: str, out: Any) -> None:
-        async for response in client.logs(pb.LogsRequest(**where, follow=True, stream=stream)):
+        async for response in client.logs(pb.LogsRequest(**container_ref, follow=True, stream=stream)):
             out.write(response.data)
             out.flush()
 

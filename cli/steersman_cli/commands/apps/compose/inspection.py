@@ -97,14 +97,14 @@ def ps(
     async def work(client: AsyncClient) -> tuple[list[dict[str, str]], list[PublishedPort]]:
         rows = [
             {
-                "name": own.pod.name,
-                "service": own.service,
-                "status": own.summary,
-                "node": own.pod.spec.node_name or "-",
-                "state": own.state,
+                "name": container.pod.name,
+                "service": container.service,
+                "status": container.summary,
+                "node": container.pod.spec.node_name or "-",
+                "state": container.state,
             }
-            for own in await invocation.containers(client)
-            if everything or not own.is_one_off
+            for container in await invocation.containers(client)
+            if everything or not container.is_one_off
         ]
         rows += [
             {"name": "-", "service": name, "status": "exited (stopped)", "node": "-", "state": "exited"}
@@ -158,14 +158,16 @@ def ls(invocation: Invocation, everything: bool, quiet: bool, output: str) -> No
             for metadata in workloads
         }
         rows = []
-        for (name, its_namespace), its_files in sorted(files.items()):
-            services = (await _states.services(client, its_namespace, name)).values()
+        for (name, project_namespace), project_files in sorted(files.items()):
+            services = (await _states.services(client, project_namespace, name)).values()
             counts = Counter(
-                state for service in services for state in [own.state for own in service.containers] or ["exited"]
+                state
+                for service in services
+                for state in [container.state for container in service.containers] or ["exited"]
             )
             if everything or counts.keys() - {"exited"}:
                 status = ", ".join(f"{state}({count})" for state, count in sorted(counts.items()))
-                rows.append({"name": name, "namespace": its_namespace, "status": status, "files": its_files})
+                rows.append({"name": name, "namespace": project_namespace, "status": status, "files": project_files})
         return rows
 
     async def work(client: AsyncClient) -> list[dict[str, str]]:
@@ -203,7 +205,9 @@ def port(invocation: Invocation, service: str, container_port: int, protocol: st
     """
     invocation.select([service])
     ports = invocation.run(lambda client: published_ports(invocation, client))
-    address = next((own.address for own in ports if own[:3] == (service, container_port, protocol)), None)
+    address = next(
+        (published.address for published in ports if published[:3] == (service, container_port, protocol)), None
+    )
     if address is None:
         raise click.ClickException(f"port {container_port}/{protocol} of service {service} is not published")
     if output == "json":

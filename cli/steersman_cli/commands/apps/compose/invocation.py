@@ -70,15 +70,20 @@ class Invocation:
 
     @cached_property
     def namespace(self) -> str:
-        """The command line's namespace, or else the project's own, or the context's if the user has no role in that."""
+        """The namespace from --namespace, or else the namespace named after the project.
+
+        A user who may not list pods in the project's namespace gets the context's namespace, unless that is `default`.
+        """
         if self.session.explicit_namespace:
             return self.session.namespace
-        own = object_name(self.project.name)
+        project_namespace = object_name(self.project.name)
         with suppress(configuration.ConfigError, ApiError):  # the command itself reports these
             context = configuration.load(self.session.config, self.session.cluster).namespace
-            if context not in ("default", own) and not self.session.run(lambda client: _may_list_pods(client, own)):
+            if context not in ("default", project_namespace) and not self.session.run(
+                lambda client: _may_list_pods(client, project_namespace)
+            ):
                 return context
-        return own
+        return project_namespace
 
     @property
     def is_local(self) -> bool:
@@ -104,7 +109,7 @@ class Invocation:
         nodes = {}
         for claim in (await client.list(PersistentVolumeClaim, self.namespace)).items:
             nodes[claim.name] = claim.metadata.annotations.get(SELECTED_NODE, "")
-            with suppress(ApiError):  # few users may read volumes, which know better after a move
+            with suppress(ApiError):  # the volume has the right node after a move, but few users may read it
                 if claim.spec.volume_name:
                     nodes[claim.name] = node_of(await client.get(PersistentVolume, claim.spec.volume_name))
         return nodes
@@ -118,14 +123,17 @@ class Invocation:
     async def containers(self, client: AsyncClient) -> list[_states.Container]:
         """The project's containers, by service and then by age."""
         containers = await _states.containers(client, self.namespace, self.project.name)
-        return sorted(containers, key=lambda own: (own.service, own.pod.metadata.creation_timestamp, own.pod.name))
+        return sorted(
+            containers,
+            key=lambda container: (container.service, container.pod.metadata.creation_timestamp, container.pod.name),
+        )
 
     async def running(self, client: AsyncClient, service: str, index: int | None = None) -> list[_states.Container]:
         """The running containers of a service, or the one with this number. Raises click.ClickException if none runs."""
         containers = [
-            own
-            for own in await self.containers(client)
-            if own.service == service and own.state == "running" and not own.is_one_off
+            container
+            for container in await self.containers(client)
+            if container.service == service and container.state == "running" and not container.is_one_off
         ]
         if not containers:
             raise click.ClickException(f"service {service} is not running: start it with `steer compose up`")
@@ -151,10 +159,10 @@ def converted(
     except ProjectError as error:
         raise click.ClickException(str(error)) from None
     for notes, verdict in ((conversion.left_out, " has no effect"), (conversion.changed, "")):
-        for path, why in notes:
+        for path, reason in notes:
             if services and (path[0] != "services" or path[1] in services):
-                place = project.line(*path)
-                print_warnings([f"{place + ': ' if place else ''}{'.'.join(path)}{verdict}: {why}"])
+                location = project.line(*path)
+                print_warnings([f"{location + ': ' if location else ''}{'.'.join(path)}{verdict}: {reason}"])
     return conversion
 
 

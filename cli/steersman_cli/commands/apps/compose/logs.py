@@ -21,7 +21,7 @@ from steersman_cli.compose._states import Container
 from steersman_cli.framework.durations import seconds_of
 from steersman_cli.framework.output import print_warnings
 
-LOOK_S: Final = 0.5  # between looks for new containers
+POLL_S: Final = 0.5  # between checks for new containers
 LAST_LINES_S: Final = 0.5  # for the output of containers that still run when `up` ends
 
 
@@ -45,7 +45,7 @@ class LogFollower:
         self._services = services
         self._style = style
         self._readers: dict[tuple[str, int], asyncio.Task[None]] = {}  # by pod and restart count
-        self._ended: list[asyncio.Task[None]] = []  # those whose container had exited at the last look
+        self._ended: list[asyncio.Task[None]] = []  # the readers whose container had exited at the last check
 
     async def print_once(self) -> None:
         for label, container in await self._started():
@@ -53,26 +53,26 @@ class LogFollower:
 
     async def skip_history(self) -> None:
         """Follow the existing containers from now on."""
-        await self._look(tail=0)
+        await self._start_readers(tail=0)
 
     async def follow(self) -> None:
         """Print logs until cancelled."""
         tail = self._style.tail
         while True:
-            await self._look(tail)
+            await self._start_readers(tail)
             tail = -1
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)
 
     async def finish(self) -> None:
         """Print the rest of the logs of containers that have exited."""
-        await self._look(tail=-1)
+        await self._start_readers(tail=-1)
         await asyncio.gather(*self._ended)
         if self._readers:
             await asyncio.wait(self._readers.values(), timeout=LAST_LINES_S)
         for reader in self._readers.values():
             reader.cancel()
 
-    async def _look(self, tail: int) -> None:
+    async def _start_readers(self, tail: int) -> None:
         self._ended = []
         for label, container in await self._started():
             key = container.pod.uid, container.status.restart_count
@@ -86,11 +86,13 @@ class LogFollower:
 
     async def _started(self) -> list[tuple[str, Container]]:
         """The containers that have a log, each with a name such as `web-1`."""
-        containers = [own for own in await self._invocation.containers(self._client) if not own.is_one_off]
+        containers = [
+            container for container in await self._invocation.containers(self._client) if not container.is_one_off
+        ]
         return [
             (f"{service}-{number}", container)
             for service in self._services
-            for number, container in enumerate((own for own in containers if own.service == service), 1)
+            for number, container in enumerate((replica for replica in containers if replica.service == service), 1)
             if container.status.state.running or container.exit_code is not None
         ]
 
@@ -171,7 +173,7 @@ def logs(
 
 
 def _time(text: str) -> str:
-    """A date or a Unix time in RFC 3339; "" for other text. As with Docker, a time without a zone is local."""
+    """Convert a date or Unix time to RFC 3339, or return "". As with Docker, a time without a zone is local."""
     with suppress(ValueError, OverflowError):
         moment = dt.datetime.fromtimestamp(int(text), dt.UTC) if text.isdecimal() else dt.datetime.fromisoformat(text)
         return rfc3339(moment.astimezone(dt.UTC))

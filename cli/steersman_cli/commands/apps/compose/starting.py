@@ -22,7 +22,7 @@ from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.output import print_line, print_warnings
 from steersman_common.cancellation import cancel_and_wait
 
-EVENT_LOOKS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
+EVENT_POLLS: Final = 15  # a node may drop events, so `up` waits only a few seconds for them
 # Events that Docker would report as an error of `up`, or that announce a loss of data.
 _REPORTED_EVENTS: Final = ("AllocationFailed", "NoLoadBalancerAddresses", "PortTaken", "ImageVolumeNotKept")
 _CONFLICTS: Final = (
@@ -151,7 +151,7 @@ async def _warnings(invocation: Invocation, client: AsyncClient, earlier: set[st
     awaited = subjects.keys() - earlier
     for service in await invocation.remover(client).objects("services"):
         subjects[service["metadata"]["uid"]] = service["spec"]["selector"].get(SERVICE, "")
-    for _ in range(EVENT_LOOKS):  # events arrive later than a pod's status, and Started is the last of them
+    for _ in range(EVENT_POLLS):  # events arrive later than a pod's status, and Started is the last of them
         events = (await client.list("events", invocation.namespace)).items
         if awaited <= {event["involvedObject"].get("uid") for event in events if event.get("reason") == "Started"}:
             break
@@ -189,17 +189,19 @@ async def _attached(
         on_exit = flags["abort_on_container_exit"] or (flags["exit_code_from"] and not on_failure)
         while True:
             containers = [
-                own for own in await invocation.containers(client) if own.service in named and not own.is_one_off
+                container
+                for container in await invocation.containers(client)
+                if container.service in named and not container.is_one_off
             ]
-            ended = [own for own in containers if own.state in ("exited", "restarting")]
-            cause = next((own for own in ended if on_exit or (on_failure and own.exit_code)), None)
-            if cause is not None or all(own.state == "exited" for own in containers):
+            ended = [container for container in containers if container.state in ("exited", "restarting")]
+            cause = next((container for container in ended if on_exit or (on_failure and container.exit_code)), None)
+            if cause is not None or all(container.state == "exited" for container in containers):
                 break
             await asyncio.sleep(POLL_S)
     finally:
         await cancel_and_wait(printing)
         await follower.finish()
-    codes = {own.service: own.exit_code or 0 for own in ended}
+    codes = {container.service: container.exit_code or 0 for container in ended}
     for name, code in codes.items():
         say(f"service/{name} exited with code {code}")
     if cause is None:
@@ -245,7 +247,9 @@ def restart(invocation: Invocation, services: tuple[str, ...], no_deps: bool, ti
     """
     selected, project = set(invocation.select(services)), invocation.project
     for name in () if no_deps else project.with_dependencies(project.services):
-        if any(how.get("restart") and other in selected for other, how in project.dependencies(name).items()):
+        if any(
+            dependency.get("restart") and other in selected for other, dependency in project.dependencies(name).items()
+        ):
             selected.add(name)
     conversion = invocation.converted(project, ())
 

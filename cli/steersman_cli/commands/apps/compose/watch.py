@@ -40,15 +40,15 @@ class Watcher:
             raise click.ClickException("none of the services has a `develop.watch` section")
         for rule in self._rules:
             path = ("services", rule.service, "develop", "watch")
-            where = f"{invocation.project.line(*path)}: {'.'.join(path)}"
+            location = f"{invocation.project.line(*path)}: {'.'.join(path)}"
             if self._rebuilds(rule) and "build" not in invocation.project.services[rule.service]:
-                raise click.ClickException(f"{where}: {rule.action} needs a `build` section")
+                raise click.ClickException(f"{location}: {rule.action} needs a `build` section")
             if self._rebuilds(rule) and rule.action != "rebuild":
                 print_warnings(
-                    [f"{where}: {rule.action} rebuilds the image, because a restart loses the files outside volumes"]
+                    [f"{location}: {rule.action} rebuilds the image, because a restart loses the files outside volumes"]
                 )
             if (rule.entry.get("exec") or {}).get("user"):
-                print_warnings([f"{where}: the command runs as the service's user"])
+                print_warnings([f"{location}: the command runs as the service's user"])
 
     def _rebuilds(self, rule: Rule) -> bool:
         mounts = self._invocation.project.services[rule.service].get("volumes") or ()
@@ -99,12 +99,12 @@ class Watcher:
             await _transfer.write(client, pod, {rule.target(file): file for file in written})
             if rule.action == "sync+exec":
                 hook = rule.entry["exec"]
-                done = await streams.run(
+                result = await streams.run(
                     client, pod, command_in(hook["command"], hook.get("environment") or {}, hook.get("working_dir", ""))
                 )
-                click.echo(done.stdout + done.stderr, nl=False, err=True)
-                if done.code:
-                    raise click.ClickException(f"the command exited with code {done.code}")
+                click.echo(result.stdout + result.stderr, nl=False, err=True)
+                if result.code:
+                    raise click.ClickException(f"the command exited with code {result.code}")
 
 
 @click.command()

@@ -43,15 +43,15 @@ def _state(page: Page, title: str, state: Document, level: int) -> None:
 def _probe(probe: Document) -> str:
     if action := probe.get("httpGet"):
         address = f"{action.get('host', '')}:{action['port']}{action.get('path', '/')}"
-        what = f"http-get {action.get('scheme', 'HTTP').lower()}://{address}"
+        handler = f"http-get {action.get('scheme', 'HTTP').lower()}://{address}"
     elif action := probe.get("exec"):
-        what = f"exec {action.get('command', [])}"
+        handler = f"exec {action.get('command', [])}"
     elif action := probe.get("tcpSocket"):
-        what = f"tcp-socket {action.get('host', '')}:{action['port']}"
+        handler = f"tcp-socket {action.get('host', '')}:{action['port']}"
     else:
-        what = f"grpc <pod>:{probe.get('grpc', {}).get('port', '')}"
+        handler = f"grpc <pod>:{probe.get('grpc', {}).get('port', '')}"
     return (
-        f"{what} delay={probe.get('initialDelaySeconds', 0)}s timeout={probe.get('timeoutSeconds', 1)}s "
+        f"{handler} delay={probe.get('initialDelaySeconds', 0)}s timeout={probe.get('timeoutSeconds', 1)}s "
         f"period={probe.get('periodSeconds', 10)}s #success={probe.get('successThreshold', 1)} "
         f"#failure={probe.get('failureThreshold', 3)}"
     )
@@ -63,8 +63,8 @@ def _env_source(variable: Document) -> str:
         return str(variable.get("value", ""))
     for key, text in (("configMapKeyRef", "config map"), ("secretKeyRef", "secret")):
         if ref := source.get(key):
-            where = f"<set to the key '{ref['key']}' in {text} '{ref.get('name', '')}'>"
-            return f"{where}  Optional: {str(ref.get('optional', False)).lower()}"
+            reference = f"<set to the key '{ref['key']}' in {text} '{ref.get('name', '')}'>"
+            return f"{reference}  Optional: {str(ref.get('optional', False)).lower()}"
     if ref := source.get("fieldRef"):
         return f" ({ref.get('apiVersion', 'v1')}:{ref['fieldPath']})"
     ref = source.get("resourceFieldRef", {})
