@@ -2,12 +2,12 @@
 
 Read in this order:
 
-- `messages`: the vocabulary: entries, memberships, snapshots, what members say to each other.
-- `core`: the algorithm, without I/O; with `log`, `quorum`, `tracker`, `reads`, `membership` as its parts. Its docstring
-  lists what the owner must do, and in which order.
-- `wal`, `snapshots`, `files`: what is on the disk, and how damage is handled.
-- `transport`: what carries messages; `network`, with `peer`, `servicer`, `stream`, `channels` and `wire`, is the real one.
-- `node`, with `proposals`, `barriers` and `job_thread`: the loop that drives all of it; `interface` is what the store sees.
+- `messages`: the data types: entries, memberships, snapshots and messages.
+- `core`: the algorithm, without I/O. Its parts are `log`, `quorum`, `tracker`, `reads` and `membership`. Its docstring
+  lists the caller's duties and their order.
+- `wal`, `snapshots`, `files`: the on-disk format and the handling of corruption.
+- `transport`: the transport interface. `network` implements it with `peer`, `servicer`, `stream`, `channels` and `wire`.
+- `node`: the main loop, with `proposals`, `barriers` and `job_thread`. `interface` defines its API for the store.
 
 The tests mirror the modules. `tests/unit/control/raft/transcripts` has whole conversations to read; `scripts/sim` runs
 the real core and log in simulated worlds where everything fails.

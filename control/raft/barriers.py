@@ -37,7 +37,7 @@ class Barriers:
         return bool(self._waiting or self._asking) and not self._asked
 
     def add(self, loop: asyncio.AbstractEventLoop) -> asyncio.Future[int]:
-        """A caller waits; its future gets the applied index."""
+        """Add a waiting caller. The future resolves to the applied index."""
         future: asyncio.Future[int] = loop.create_future()
         self._waiting.append(future)
         return future
@@ -64,7 +64,7 @@ class Barriers:
         self._asked = False
 
     def confirmed(self, context: int, index: int, applied: int) -> None:
-        """The leader answered: those who asked may read once `index` is applied."""
+        """Handle the leader's response. The waiting callers may read once `index` is applied."""
         if context != self._context or not self._asked:
             return
         futures, self._asking, self._asked = self._asking, [], False
@@ -74,16 +74,16 @@ class Barriers:
             self._confirmed.append((index, futures))
 
     def applied(self, applied: int) -> None:
-        """The state machine has applied up to this index."""
+        """Release the callers whose read index is now applied."""
         if not self._confirmed:
             return
-        still = []
+        remaining = []
         for index, futures in self._confirmed:
             if index <= applied:
                 self._release(futures, applied)
             else:
-                still.append((index, futures))
-        self._confirmed = still
+                remaining.append((index, futures))
+        self._confirmed = remaining
 
     def fail(self, why: str) -> None:
         """Fail all waiting callers."""

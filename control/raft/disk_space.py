@@ -1,12 +1,11 @@
 """A leader's decisions about full disks: where to transfer leadership, and when to accept only deletions.
 
-Every member whose log lives on its reserve, or that halted for lack of room, says so with every message, in a problem
-that begins with `FULL`. Pure decisions; `node` acts on them.
+A member that is using its reserve, or has halted for lack of space, reports a problem that begins with `FULL` in every
+batch of messages. The functions here are pure, and `node` acts on their results.
 
-A write needs a majority's disks. While a majority of the voters has room, the others may spend what they have: the
-cluster does not depend on them. When no majority has, the next write spends some member's reserve, so it had better be
-one that makes room. A member that cannot be reached counts as one without room, but only where some member is known to
-be full: else it is a matter of votes, not of disks.
+While a majority of the voters has free space, the cluster does not depend on the others. Without such a majority, each
+write consumes some member's reserve, so only writes that free space are accepted. An unreachable member counts as having
+no space, but only if some member is known to be full. Otherwise the problem is quorum, not disk space.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from control.raft.core import Core, Role
 from control.raft.quorum import has_majority
 
 FULL: Final = "disk full"
-CAUGHT_UP_ENTRIES: Final = 1_000  # a successor this close to the end of the log has the rest before anyone notices
+CAUGHT_UP_ENTRIES: Final = 1_000  # a successor with at most this lag catches up without a noticeable delay
 
 
 class Peers(Protocol):
@@ -28,7 +27,7 @@ class Peers(Protocol):
 
 
 def crowded(core: Core, peers: Peers, own_problem: str) -> str:
-    """Why this leader should take only what makes room; empty: it need not."""
+    """Return the reason why this leader should accept only deletions, or ""."""
     voters = core.membership.voters
     problems = {name: own_problem if name == core.name else peers.problem(name) for name in voters}
     full = sorted(name for name in voters if problems[name].startswith(FULL))
@@ -42,12 +41,10 @@ def crowded(core: Core, peers: Peers, own_problem: str) -> str:
 
 
 def successor(core: Core, peers: Peers) -> str:
-    """To whom a leader without room hands over: the voter with room that has most of the log; empty: nobody, or not
-    leading.
-    """
+    """Return the most up-to-date voter with free disk space. Return "" if there is none, or if not the leader."""
     if core.role is not Role.LEADER:
         return ""
-    able = [
+    candidates = [
         (peer.match, name)
         for name, peer in core.progress.items()
         if name != core.name
@@ -56,4 +53,4 @@ def successor(core: Core, peers: Peers) -> str:
         and not peers.problem(name)
         and core.log.last_index - peer.match <= CAUGHT_UP_ENTRIES
     ]
-    return max(able)[1] if able else ""
+    return max(candidates)[1] if candidates else ""

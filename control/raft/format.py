@@ -1,8 +1,8 @@
 """The format version of a member's data directory, which keeps an older release from modifying newer data.
 
-It is stored in the file `format`; a folder without that file has format 1. A member reads the formats up to its own,
-and writes its own from its start on. It refuses a newer one before it has changed anything, and the version before
-opens what this one wrote as long as the number is the same.
+The version is stored in the file `format`. A directory without that file has format 1. A member reads all formats up to
+its own and always writes its own. It rejects a newer format before changing anything. A downgrade works as long as both
+releases have the same format version.
 """
 
 from __future__ import annotations
@@ -13,8 +13,7 @@ from typing import Final
 from control.raft.files import Files
 from control.raft.interface import RaftError
 
-# Raise it when anything in the folder gets another meaning: frames, snapshots, the store's commands. Older ones stay
-# readable.
+# Increment this when the encoding of frames, snapshots or store commands changes. Keep older formats readable.
 FORMAT: Final = 1
 NAME: Final = "format"
 

@@ -31,9 +31,7 @@ class StateMachine(Protocol):
         ...
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace the whole state by a snapshot; the chunks are those that `snapshot` gave, in order, same
-        boundaries.
-        """
+        """Replace the state with a snapshot. The chunks have the same order and boundaries as from `snapshot`."""
         ...
 
 
@@ -52,14 +50,14 @@ class LeaderState:
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """One member as the answering one knows it."""
+    """The status of one member, as seen by the member that reports it."""
 
     name: str
     address: str
     role: str  # "leader", "follower", "candidate", "learner"
     match: int  # last log index known to be durable there; 0 when not known (only the leader knows)
     reachable: bool
-    problem: str = ""  # what it said was wrong; empty: nothing
+    problem: str = ""  # the problem that the member reported, if any
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +81,7 @@ class RaftStatus:
 
 
 class RaftError(Exception):
-    """Base of what Raft refuses with."""
+    """The base class of Raft errors."""
 
 
 class NotLeaderError(RaftError):
@@ -104,9 +102,7 @@ class MembershipError(RaftError):
 
 
 class MembershipBusyError(MembershipError):
-    """Not yet: an earlier change, or the leader's first entry, is still to be committed. The same call succeeds in a
-    moment.
-    """
+    """An earlier membership change or the leader's first entry is not committed yet. Retry shortly."""
 
 
 class LogDamagedError(RaftError):
@@ -129,15 +125,15 @@ MIB = 1 << 20
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftConfig:
-    """How a member runs."""
+    """The Raft settings of a member."""
 
     name: str
     data_dir: Path  # its own folder; the log and snapshots are kept in `data_dir / "raft"`
     listen: str = ""  # host:port for the other members
-    advertise: str = ""  # host:port where they find it; empty: as `members` says, else `listen`
+    advertise: str = ""  # host:port for peers; empty: the address in `members`, or else `listen`
     # Name -> host:port of the first membership; ignored when data_dir already has a log; empty: wait to be added.
     members: dict[str, str]
-    tls: TlsFiles | None = None  # None only with a transport of one's own (tests)
+    tls: TlsFiles | None = None  # None only with a custom transport, in tests
     cluster_id: str = ""  # empty: derived from the first membership
 
     tick_s: float = 0.05  # granularity of all time-outs below

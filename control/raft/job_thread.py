@@ -21,11 +21,11 @@ class Jobs(Protocol):
     """Runs jobs beside the event loop, in the order in which they come."""
 
     def do(self, function: Callable[..., T], *args: Any) -> asyncio.Future[T]:
-        """Have a function called; the future belongs to the running loop and gets the result or the exception."""
+        """Queue a call. The returned future belongs to the running loop, and gets the result or the exception."""
         ...
 
     def end(self) -> None:
-        """Wait until what was asked for is done. Nothing may be asked for afterwards."""
+        """Wait for all queued jobs. No more jobs may be queued afterwards."""
         ...
 
 
@@ -34,7 +34,7 @@ class JobThread:
 
     def __init__(self, name: str) -> None:
         self._jobs: SimpleQueue[tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]] | None] = SimpleQueue()
-        self._thread = Thread(target=self._work, name=name, daemon=True)  # a process that ends unstopped does not wait
+        self._thread = Thread(target=self._work, name=name, daemon=True)  # must not block process exit
         self._ended = False
         self._thread.start()
 
@@ -63,7 +63,7 @@ class JobThread:
                 setter, outcome = future.set_exception, error
             with suppress(RuntimeError):  # the loop is closed: nobody waits, and the other jobs are done all the same
                 future.get_loop().call_soon_threadsafe(_resolve, future, setter, outcome)
-            del job, future, function, args, setter, outcome  # nothing is held while there is nothing to do
+            del job, future, function, args, setter, outcome  # release the references while idle
 
 
 def _resolve(future: asyncio.Future[Any], setter: Callable[[Any], None], outcome: object) -> None:

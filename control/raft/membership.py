@@ -55,23 +55,23 @@ def remove(current: Membership, name: str) -> Membership:
 
 
 class MembershipHistory:
-    """The memberships of the log from its snapshot on, so that cutting the log's end goes back to an older one."""
+    """The memberships since the last snapshot, so that truncating the log can restore an earlier membership."""
 
     def __init__(self, base_index: int, base: Membership) -> None:
         self._history: list[tuple[int, Membership]] = [(base_index, base)]
 
     @property
     def current(self) -> Membership:
-        """The one in force: the last in the log."""
+        """The effective membership, which is the last one in the log."""
         return self._history[-1][1]
 
     @property
     def index(self) -> int:
-        """Where the log says so."""
+        """The log index of the current membership."""
         return self._history[-1][0]
 
     def at(self, index: int) -> Membership:
-        """The one in force when the log ended at `index` (not before the base)."""
+        """Return the membership that was effective at `index`, which must not be before the snapshot."""
         return next(membership for since, membership in reversed(self._history) if since <= index)
 
     def append(self, entry: Entry) -> None:
@@ -80,13 +80,13 @@ class MembershipHistory:
             self._history.append((entry.index, Membership.decode(entry.data)))
 
     def truncate(self, index: int) -> bool:
-        """Forget what entries from `index` on said; return whether the membership in force changed."""
+        """Drop the memberships from `index` on, and return whether the current membership changed."""
         length = len(self._history)
         while len(self._history) > 1 and self._history[-1][0] >= index:
             self._history.pop()
         return len(self._history) != length
 
     def compact(self, index: int) -> None:
-        """A snapshot now stands for everything up to `index`: changes before it can no longer be cut."""
+        """Drop the memberships that were superseded at or before the snapshot's `index`."""
         while len(self._history) > 1 and self._history[1][0] <= index:
             self._history.pop(0)

@@ -38,7 +38,7 @@ def size(entry: Entry) -> int:
 
 
 class Membership(msgspec.Struct, frozen=True):
-    """Who takes part. Voters elect and make majorities; learners only receive the log (§4.2.1)."""
+    """The members of a cluster. Voters form majorities, and learners only receive the log (§4.2.1)."""
 
     voters: frozenset[str] = frozenset()
     learners: frozenset[str] = frozenset()
@@ -71,7 +71,7 @@ class Membership(msgspec.Struct, frozen=True):
 
 
 class HardState(msgspec.Struct, frozen=True):
-    """What must survive a crash besides the log: `term` and `vote` before any answer is given in that term (figure 2).
+    """The persistent state besides the log. `term` and `vote` must be durable before any response (figure 2).
 
     `commit` is a hint that saves work after a restart; losing it is harmless.
     """
@@ -82,7 +82,7 @@ class HardState(msgspec.Struct, frozen=True):
 
 
 class SnapshotMeta(msgspec.Struct, frozen=True):
-    """The point of the log that a snapshot stands for, and the membership in force there."""
+    """The last log position that a snapshot covers, and the membership at that position."""
 
     index: int
     term: int
@@ -98,11 +98,11 @@ class VoteRequest(msgspec.Struct, frozen=True):
     last_index: int
     last_term: int
     pre: bool = False
-    transfer: bool = False  # the leader asked for this election (§3.10): do not protect it
+    transfer: bool = False  # a leadership transfer (§3.10): voters respond even if they have a leader
 
 
 class VoteResponse(msgspec.Struct, frozen=True):
-    """The answer. `term` is the term asked for when granted in advance, else the responder's own."""
+    """The response to a VoteRequest. `term` is the requested term for a granted pre-vote, otherwise the sender's."""
 
     sender: str
     to: str
@@ -140,7 +140,7 @@ class AppendResponse(msgspec.Struct, frozen=True):
 
 
 class Heartbeat(msgspec.Struct, frozen=True):
-    """A sign of life. `round` numbers the confirmations of leadership that reads wait for (§6.4)."""
+    """A leader's heartbeat. `round` identifies the leadership confirmation that reads are waiting for (§6.4)."""
 
     sender: str
     to: str

@@ -84,8 +84,9 @@ class RaftMetrics:
 
 
 class ClusterMetrics:
-    """Who leads and who answers, as one member sees it, on either store. Read when scraped; a member that is down
-    cannot report that itself.
+    """Leadership and peer reachability as this member sees them, on either backend. Collected at scrape time.
+
+    Peers report reachability because a member that is down cannot report it.
     """
 
     def __init__(self, registry: CollectorRegistry, status: Callable[[], RaftStatus]) -> None:
@@ -95,13 +96,13 @@ class ClusterMetrics:
     def collect(self) -> Iterator[Metric]:
         """For prometheus-client."""
         status = self._status()
-        leads, led = status.leader == status.name, bool(status.leader)
+        is_leader, has_leader = status.leader == status.name, bool(status.leader)
         yield GaugeMetricFamily("steersman_raft_term", "Current Raft term", value=status.term)
         yield GaugeMetricFamily(
-            "steersman_raft_is_leader", "1 if this member is the leader, otherwise 0", value=int(leads)
+            "steersman_raft_is_leader", "1 if this member is the leader, otherwise 0", value=int(is_leader)
         )
         yield GaugeMetricFamily(
-            "steersman_raft_has_leader", "1 if this member knows the leader, otherwise 0", value=int(led)
+            "steersman_raft_has_leader", "1 if this member knows the leader, otherwise 0", value=int(has_leader)
         )
         reachable = GaugeMetricFamily(
             "steersman_raft_member_reachable",

@@ -60,7 +60,8 @@ class NetworkTransport:
     async def start(self, receiver: Receiver) -> None:
         self.receiver = receiver
         servicer = Servicer(self.config.name, receiver, self._heard, self._report_foreign)
-        socket = f"steersman-raft-{self.config.listen}"  # abstract: it is this network namespace's, as the port is
+        # an abstract socket is scoped to the network namespace, like the port
+        socket = f"steersman-raft-{self.config.listen}"
         self._server = grpc.aio.server(options=SERVER_OPTIONS)
         rpc.add_RaftTransportServicer_to_server(servicer, self._server)
         self._listener = Listener(self.tls, servicer.serve, f"\0{socket}")
@@ -101,7 +102,7 @@ class NetworkTransport:
             self._connect(name, address)
 
     def dismiss(self, peer: Peer) -> None:
-        """A guest is gone: when it speaks again, it is answered again."""
+        """Remove a disconnected guest. Its next message creates a new connection."""
         if self._peers.get(peer.name) is peer:
             del self._peers[peer.name]
 
@@ -119,11 +120,10 @@ class NetworkTransport:
         return self._problems.get(name, "")
 
     def _heard(self, name: str, address: str, problem: str) -> None:
-        """A member sent something. One that the local log does not know is answered at its `address` as long as it is
-        there.
+        """Record a batch from a member. If the local log does not list the sender, connect to it as a guest.
 
-        It may be a leader, or a candidate, that was added after the end of the log here. A member that did not answer
-        it would never get the entries that say so (dissertation §4.2).
+        The sender may be a leader or candidate that was added after the end of the local log. Without responding, this
+        member would never receive the entries that add it (dissertation §4.2).
         """
         if name not in self._members and address:
             self._connect(name, address, guest=True)
@@ -143,7 +143,7 @@ class NetworkTransport:
             )
 
     def encoded(self, message: Message) -> pb.Message:
-        """A message as it travels; entries that go to several members are written once."""
+        """Encode a message. An Append that goes to several members is encoded only once."""
         if not isinstance(message, Append) or not message.entries:
             return wire.encode(message)
         last, encoded = self._last_append
@@ -176,9 +176,9 @@ class NetworkTransport:
                 await self._stream_snapshot(peer, message, file)
                 arrived = True
         except (Exception, asyncio.CancelledError) as error:
-            why = reason_of(error)
+            reason = reason_of(error)
             logger.warning(
-                "failed to deliver a snapshot %s", fields(to=message.to, index=message.meta.index, error=why)
+                "failed to deliver a snapshot %s", fields(to=message.to, index=message.meta.index, error=reason)
             )
         finally:
             file.close()

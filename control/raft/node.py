@@ -1,25 +1,24 @@
 """The running member: the Raft core, its log on disk and its transport, driven by one event loop.
 
-One callback, `_pump`, does what the core says there is to do: it hands in the proposals that have gathered, sends
-messages, applies what is committed, and starts writing the next batch. What may change the core from outside (a
-message, a tick, a proposal) asks for one pump at the loop's next turn, so what arrives together is handled together:
-one message per peer, one write, one fdatasync. A finished write, which callers wait for, is followed by a pump at once.
+One callback, `_pump`, performs the core's pending work. It submits queued proposals, sends messages, applies committed
+entries and starts writing the next batch. Each input (a message, a tick, a proposal) schedules one pump for the next turn
+of the event loop, so inputs that arrive together share one message per peer, one write and one fdatasync. A finished
+write triggers a pump immediately, because callers are waiting for it.
 
-The loop never waits for the disk. A thread of its own writes the log, one batch at a time, while the loop gathers the
-next; another thread writes snapshots. The core decides what has to wait for which write (see `core`).
+The event loop never waits for the disk. One thread writes the log, one batch at a time, while the loop collects the next
+batch. Another thread writes snapshots. The core decides which messages must wait for which write.
 
-When the disk fails (no room, an error, a sync that fails) nothing of the batch is acknowledged: the member halts. It
-gives up leadership to the most advanced member, refuses proposals, and says why in `status().problem`, also to the
-other members. Once a second it tries whether the disk takes the log again, and then starts from the disk as after a
-crash, keeping the state machine, which has only ever applied what was durable. A state machine that raises, or a disk
-that has lost what it acknowledged, halts the member for good: going on would make it differ from the others.
+If a write or sync fails, nothing in the batch is acknowledged and the member halts. It hands leadership to the most
+up-to-date voter, rejects proposals, and reports the reason in `status().problem` and to its peers. It retries the disk
+once a second, and then restarts from the log as after a crash. The state machine is kept, because it has applied only
+durable entries. If the state machine raises, or the disk has lost acknowledged entries, the member halts permanently,
+because it would otherwise diverge.
 
-Before a disk is so full that the member halts, its log lives on a reserve (see `wal`, `disk_space`): the member says so,
-hands leadership to one with room, and tries to make some by a snapshot. A leader that counts no majority with room
-notifies the store (`crowded`), which then takes removals only.
+Before a full disk halts the member, the log uses its reserve (see `wal`, `disk_space`). The member reports that, hands
+leadership to a member with free space, and tries to free space with a snapshot. If no majority has free space, the
+leader sets `crowded`, and the store accepts only deletions.
 
-The module is longer than most: it is the one place where the core's duties (persist, then send, then apply) meet disk,
-network and callers, and each duty's order against the others is what must be read together.
+The module is long because the ordering between disk, network and callers must be read in one place.
 """
 
 from __future__ import annotations
@@ -64,7 +63,7 @@ __all__ = ["Entry", "LeaderState", "NotLeaderError", "RaftConfig", "RaftNode", "
 
 logger = logging.getLogger(__name__)
 
-RETRY_DISK_S = 1.0  # often enough that nobody waits for it after making room, seldom enough to cost nothing
+RETRY_DISK_S = 1.0  # short enough to resume soon after space is freed, and long enough to cost nothing
 
 
 class RaftNode:
@@ -80,7 +79,7 @@ class RaftNode:
         transport: Transport | None = None,
         files: Files | None = None,
         metrics: RaftMetrics | None = None,
-        thread: Callable[[str], Jobs] = JobThread,  # makes one of that name
+        thread: Callable[[str], Jobs] = JobThread,  # creates a named worker thread
     ) -> None:
         self.config = config
         self.metrics = metrics or RaftMetrics(CollectorRegistry())
@@ -104,20 +103,20 @@ class RaftNode:
         self._barriers = Barriers(entropy, self.metrics)
         self._members: Membership | None = None  # as last given to the transport
         self._applied = 0
-        self._progress = (0, 0, 0)  # as the metrics have it
+        self._progress = (0, 0, 0)  # the values last exported as metrics
         self._bytes_since_snapshot = 0
-        # of the last snapshot: a large state is written more rarely, so that a write costs the same
+        # The size of the last snapshot. Larger snapshots are written less often, to keep the cost per write constant.
         self._snapshot_length = 0
         self._snapshotting: asyncio.Task[None] | None = None
         self._snapshot_not_before = 0  # an applied index: after a failure, do not try again at once
         self._recovering: asyncio.Task[None] | None = None
-        self._making_room: asyncio.Task[None] | None = None
+        self._freeing_space: asyncio.Task[None] | None = None
         self._problem = ""
-        self._room_problem = ""
+        self._space_problem = ""
         self._snapshot_problem = ""
-        self._unfit = False  # the last snapshot did not fit on the disk
-        self.on_no_room: Callable[[], None] | None = None  # a snapshot did not fit: the next one had better be smaller
-        self.crowded = ""  # leader: why only what makes room may be proposed; empty: a majority of the disks has room
+        self._snapshot_too_large = False  # the last snapshot did not fit on the disk
+        self.on_no_room: Callable[[], None] | None = None  # called when a snapshot did not fit, to shrink the next one
+        self.crowded = ""  # on the leader: why only deletions are accepted; empty if a majority has free space
         self._leadership = LeaderState("", 0, is_self=False)
         self._leadership_changed = asyncio.Event()
         self._stopped = False
@@ -125,7 +124,7 @@ class RaftNode:
     # --- life cycle -----------------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Read the disk, restore the state machine, listen, take part. Raises LogDamagedError, OSError."""
+        """Load the log, restore the state machine and start the transport. Raises LogDamagedError, OSError."""
         self._loop = asyncio.get_running_loop()
         self._lock = self._files.lock()
         stored = await self._log_thread.do(self._wal.open, self._bootstrap())
@@ -151,7 +150,7 @@ class RaftNode:
         self._core = None
         self._fail_pending("the member is stopping")
         self._publish_leadership(LeaderState("", self._leadership.term, is_self=False), force=True)
-        tasks = [task for task in (self._recovering, self._snapshotting, self._making_room) if task is not None]
+        tasks = [task for task in (self._recovering, self._snapshotting, self._freeing_space) if task is not None]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -169,7 +168,7 @@ class RaftNode:
         return Membership(frozenset(members), frozenset(), members, self.config.cluster_id or derived)
 
     def _begin(self, stored: StoredState) -> None:
-        """Take part, from what the disk holds."""
+        """Create the core from the stored state."""
         config = CoreConfig(
             name=self.config.name,
             heartbeat_ticks=self.config.heartbeat_ticks,
@@ -265,15 +264,15 @@ class RaftNode:
 
     @property
     def is_alone(self) -> bool:
-        """Whether this member leads and is the only voter: no write is acknowledged but by it, once it has applied it.
+        """Whether this member is the leader and the only voter.
 
-        What it has applied is then the newest state, as if `barrier` had confirmed it.
+        It then applies every write before acknowledging it, so reads are linearizable without `barrier`.
         """
         core = self._core
         return core is not None and self._leadership.is_self and core.membership.voters == {self.config.name}
 
     async def leadership(self) -> AsyncIterator[LeaderState]:
-        """Follow who leads: the present state at once, then every change (a slow reader sees only the newest)."""
+        """Yield the current leader state, then every change. A slow reader sees only the latest state."""
         seen: LeaderState | None = None
         while not self._stopped:
             if self._leadership != seen:
@@ -323,7 +322,7 @@ class RaftNode:
 
     @property
     def addresses(self) -> dict[str, str]:
-        """Name -> Raft address of every member in force here; empty while this member does not take part."""
+        """The Raft address of each member, by name. Empty while this member is halted or stopped."""
         return dict(self._core.membership.addresses) if self._core is not None else {}
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]:
@@ -348,7 +347,7 @@ class RaftNode:
     def status(self) -> RaftStatus:
         """What this member knows of itself and of the cluster."""
         core = self._core
-        problem = self._problem or self._room_problem or self._snapshot_problem
+        problem = self._problem or self._space_problem or self._snapshot_problem
         if core is None:
             name, term, leader = self.config.name, self.term, self.leader
             return RaftStatus(name, "", "stopped", term, leader, 0, self._applied, 0, 0, 0, (), problem)
@@ -362,11 +361,9 @@ class RaftNode:
         return self._core.membership.cluster_id if self._core is not None else ""
 
     def stranger(self, name: str) -> str:
-        """The message for a sender that is not a member as far as this leader knows; empty: it is one, or this member
-        cannot tell.
+        """Return an error message if this member is the leader and the sender is not a member, otherwise "".
 
-        It is only for the sender's log: a member that a newer leader added gets it by mistake, and nothing depends on
-        it.
+        The message is only for the sender's log. A member that a newer leader added may get it by mistake.
         """
         core = self._core
         if core is None or core.role is not Role.LEADER or name in core.membership:
@@ -392,7 +389,7 @@ class RaftNode:
             self._core.report_unreachable(name)
 
     def snapshot_sent(self, name: str, *, arrived: bool) -> None:
-        """A snapshot that was to be sent has arrived, or has not."""
+        """Record whether a snapshot was delivered."""
         if arrived:
             self.metrics.snapshots.labels("sent").inc()
         if self._core is not None:
@@ -428,13 +425,15 @@ class RaftNode:
             return
         late = now - before - self.config.tick_s
         if self._disk_latency.ticked(late, self.config.tick_s):
-            self._adapt(core)  # a member whose event loop is late answers late, like one with a slow disk
+            self._adapt_election_timeout(
+                core
+            )  # a member whose event loop is late answers late, like one with a slow disk
         core.tick()
         self._barriers.tick()
         if core.has_ready or self._barriers.due:
             self._wake()
         self._note_leadership(core)
-        self._note_room(core)
+        self._check_disk_space(core)
         progress = core.log.commit, self._applied, core.log.last_index - core.log.offset
         if progress != self._progress:
             self._progress = progress
@@ -500,15 +499,15 @@ class RaftNode:
 
     def _saved(self, core: Core, batch: Batch, started: float, saving: asyncio.Future[None]) -> None:
         if core is not self._core or saving.cancelled():
-            return  # halted or stopped meanwhile: nothing may be promised any more
+            return  # halted or stopped meanwhile, so nothing may be acknowledged
         error = saving.exception()
         if isinstance(error, Exception):
             self._halt(error)
             return
         self._disk_latency.observe(max(self._clock.monotonic() - started, self._snapshot_length / STATE_BYTES_PER_S))
-        self._adapt(core)
-        if self._wal.low and not self._room_problem:
-            self._note_room(core)
+        self._adapt_election_timeout(core)
+        if self._wal.low and not self._space_problem:
+            self._check_disk_space(core)
         try:
             if batch.snapshot is not None:
                 self._install(batch.snapshot.meta)
@@ -523,8 +522,8 @@ class RaftNode:
         if not self._pumping:
             self._pump()  # at once: somebody waits for what is committed now
 
-    def _adapt(self, core: Core) -> None:
-        """Let elections wait for a slow disk, or processor; see `disk_latency`."""
+    def _adapt_election_timeout(self, core: Core) -> None:
+        """Lengthen the election timeout for a slow disk or CPU. See `disk_latency`."""
         ticks = self._disk_latency.election_ticks(self.config.election_ticks, self.config.tick_s)
         if ticks != core.config.election_ticks:
             core.config = replace(core.config, election_ticks=ticks)
@@ -544,9 +543,9 @@ class RaftNode:
         for read in reads:
             self._barriers.confirmed(read.context, read.index, self._applied)
 
-    def _fail_pending(self, why: str) -> None:
-        self._proposals.fail(why, self._leadership.leader)
-        self._barriers.fail(why)
+    def _fail_pending(self, reason: str) -> None:
+        self._proposals.fail(reason, self._leadership.leader)
+        self._barriers.fail(reason)
 
     def _note_leadership(self, core: Core) -> None:
         """Notify subscribers of the current leader."""
@@ -584,14 +583,13 @@ class RaftNode:
         self._snapshotting = self._begin_snapshot(core, 0 if self._wal.tight else self.config.trailing_entries)
 
     async def purge(self) -> None:
-        """Write a snapshot now and keep nothing of the log before it: for what must leave the disk, such as a retired
-        key.
+        """Write a snapshot and discard the log before it, for example to remove data encrypted with a retired key.
 
-        Followers that are behind get the snapshot. Entries that were written but not applied when this was called may
-        stay: look, and call again.
+        Lagging followers receive the snapshot. Entries that were written but not yet applied may remain, so check the
+        result and call this again if needed.
 
         Raises:
-            RaftError: the snapshot cannot be written, or this member does not take part at the moment.
+            RaftError: the snapshot cannot be written, or this member is halted or stopped.
         """
         if self._snapshotting is not None:
             await asyncio.shield(self._snapshotting)
@@ -623,8 +621,8 @@ class RaftNode:
         try:
             length = await self._snapshot_thread.do(write)
         except Exception as error:  # no room, mostly: the log stays longer, nothing is lost
-            self._unfit = isinstance(error, OSError) and error.errno in NO_ROOM
-            if self._unfit and self.on_no_room is not None:
+            self._snapshot_too_large = isinstance(error, OSError) and error.errno in NO_ROOM
+            if self._snapshot_too_large and self.on_no_room is not None:
                 self.on_no_room()
             self._snapshot_problem = f"cannot write a snapshot (the last is at entry {core.snapshot.index}): {error}"
             self._snapshot_not_before = meta.index + max(1, self.config.snapshot_entries // 10)
@@ -632,7 +630,7 @@ class RaftNode:
             logger.warning("failed to write a snapshot %s", fields(index=meta.index, error=str(error)))
         else:
             self._snapshot_problem = ""
-            self._unfit = False
+            self._snapshot_too_large = False
             seconds = self._clock.monotonic() - started
             self.metrics.snapshots.labels("written").inc()
             self._snapshot_length = length
@@ -642,12 +640,12 @@ class RaftNode:
             if core is self._core and meta.index > core.snapshot.index:
                 upto = core.log.trailing(meta.index, trailing_entries, self.config.trailing_bytes)
                 core.compact(meta, upto)
-                await self._log_thread.do(self._forget, core.snapshot, upto)
+                await self._log_thread.do(self._remove_compacted, core.snapshot, upto)
         finally:
             self._snapshotting = None
 
-    def _forget(self, snapshot: SnapshotMeta, upto: int) -> None:
-        """Runs in the log's thread: remove what a durable snapshot stands for."""
+    def _remove_compacted(self, snapshot: SnapshotMeta, upto: int) -> None:
+        """Remove the segments and snapshots that a durable snapshot supersedes. Runs in the log thread."""
         try:
             self._wal.compact(upto)
             self._wal.snapshots.remove_before(snapshot)
@@ -659,44 +657,42 @@ class RaftNode:
             logger.warning("cannot remove old log segments %s", fields(error=str(error)))
 
     def _install(self, meta: SnapshotMeta) -> None:
-        """A snapshot from the leader is durable: it is the state now."""
+        """Restore the state machine from a leader's snapshot that is now durable."""
         self._machine.restore(self._wal.snapshots.chunks(meta))
         self._applied = meta.index
         self._bytes_since_snapshot = 0
-        self._unfit, self._snapshot_problem = False, ""
+        self._snapshot_too_large, self._snapshot_problem = False, ""
         self._barriers.applied(meta.index)
         self.metrics.snapshots.labels("installed").inc()
-        self._log_thread.do(self._forget, meta, meta.index)
+        self._log_thread.do(self._remove_compacted, meta, meta.index)
         logger.info("installed a snapshot %s", fields(index=meta.index, term=meta.term))
 
-    # --- room -----------------------------------------------------------------------------------------------------------
+    # --- disk space ---
 
-    def _note_room(self, core: Core) -> None:
-        """Look whether the disks have room: here, and as leader, everywhere."""
-        if self._making_room is None and (self._wal.low or self._unfit):
-            self._room_problem = self._disk_space_problem()
-            self._making_room = self._loop.create_task(self._make_room())
-        self.crowded = crowded(core, self._transport, self._room_problem) if core.role is Role.LEADER else ""
+    def _check_disk_space(self, core: Core) -> None:
+        """Check this member's disk space and, on the leader, that of the other voters."""
+        if self._freeing_space is None and (self._wal.low or self._snapshot_too_large):
+            self._space_problem = self._disk_space_problem()
+            self._freeing_space = self._loop.create_task(self._free_space())
+        self.crowded = crowded(core, self._transport, self._space_problem) if core.role is Role.LEADER else ""
 
     def _disk_space_problem(self) -> str:
         return disk_space_message(self._files.describe(""), self.config.segment_bytes) if self._wal.low else ""
 
-    async def _make_room(self) -> None:
-        """While the log lives on its reserve, or no snapshot fits: say so, let another member lead, make room or
-        wait for it.
-        """
-        logger.warning("%s", self._room_problem or self._snapshot_problem)
+    async def _free_space(self) -> None:
+        """While disk space is short, report it, transfer leadership if on the reserve, and try to compact the log."""
+        logger.warning("%s", self._space_problem or self._snapshot_problem)
         try:
-            while (self._wal.low or self._unfit) and (core := self._core) is not None:
-                self._room_problem = self._disk_space_problem()
-                self._transport.announce(self._room_problem or self._snapshot_problem)
+            while (self._wal.low or self._snapshot_too_large) and (core := self._core) is not None:
+                self._space_problem = self._disk_space_problem()
+                self._transport.announce(self._space_problem or self._snapshot_problem)
                 if self._wal.low and not core.transferee and (name := successor(core, self._transport)):
                     logger.info("transferring leadership because the disk is full %s", fields(to=name))
                     core.transfer(name)
                     self._wake()
                 if (
                     self._snapshotting is None
-                    and (self._wal.long or self._unfit)
+                    and (self._wal.long or self._snapshot_too_large)
                     and self._applied > core.snapshot.index
                 ):
                     self._snapshotting = self._begin_snapshot(core, 0)
@@ -704,11 +700,11 @@ class RaftNode:
                 await self._log_thread.do(self._wal.replenish)
                 await self._log_thread.do(self._wal.reserve_space)
         finally:
-            self._making_room = None
-            self._room_problem = ""
+            self._freeing_space = None
+            self._space_problem = ""
             self._transport.announce(self._problem)
 
-    # --- trouble --------------------------------------------------------------------------------------------------------
+    # --- failures ---
 
     def _halt(self, error: Exception) -> None:
         """Stop taking part; see the module's docstring."""
@@ -728,7 +724,7 @@ class RaftNode:
             self._recovering = self._loop.create_task(self._recover())
 
     async def _recover(self) -> None:
-        """Try until the disk takes the log again."""
+        """Retry until the log is writable again, then restart the core."""
         while True:
             await asyncio.sleep(RETRY_DISK_S)
             self._transport.announce(self._problem)

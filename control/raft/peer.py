@@ -1,8 +1,8 @@
 """Sends Raft messages to one peer.
 
-A message is never waited for: the queue is bounded, what does not fit or cannot be sent is dropped and the core is
-notified, and Raft sends again what matters. A connection that fails is given up, and another is tried with growing
-pauses. It is a `stream`, or a gRPC call where the other member is of a version without streams.
+Sending never blocks. The queue is bounded, and messages that do not fit or cannot be sent are dropped. The core is
+notified, and Raft retransmits as needed. A failed connection is retried with exponential backoff. The connection is a
+`stream`, or a gRPC call if the peer's version does not support streams.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ RECONNECT_MAX_S = 1.0  # a member that comes back is found within a second
 MAX_QUEUED_MESSAGES = 4096
 MAX_BATCH_BYTES = 2 << 20
 MESSAGE_OVERHEAD_BYTES = 64
-# Turns of the event loop for which a commit index waits for the next entries of the clients that it released: under
-# load they share a message.
+# A message with only a commit index is delayed by this many turns of the event loop. Under load, it then shares a batch
+# with the next entries from the clients that the commit released.
 WAITING_TURNS = 12
-WAITING_S = 0.01  # at most: heartbeats wait behind it, and the turns of a busy loop are long
+WAITING_S = 0.01  # upper limit of that delay, because heartbeats queue behind it and a busy loop has long turns
 
 
 class Network(Protocol):
@@ -52,16 +52,16 @@ class Network(Protocol):
     own_problem: str
 
     def encoded(self, message: Message) -> pb.Message:
-        """A message as it travels."""
+        """Encode a message as protobuf."""
         ...
 
     def dismiss(self, peer: Peer) -> None:
-        """A guest is gone."""
+        """Remove a disconnected guest."""
         ...
 
 
 class Peer:
-    """The stream to one other member; to a guest, which is not a member according to the local log, only while it lasts."""
+    """The connection to one peer. A guest is a peer that the local log does not list, and is not reconnected."""
 
     def __init__(self, transport: Network, name: str, address: str, *, guest: bool = False) -> None:
         self.name = name
@@ -74,9 +74,9 @@ class Peer:
         self._waiting = False  # between attempts: what is sent now is dropped
         self._wake = asyncio.Event()
         self._retry = asyncio.Event()
-        self._poked = True  # say hello: who we are, what is wrong
+        self._poked = True  # send an initial batch with this member's name and problem
         self._last_error = ""
-        # the last: one that says the same again waits to go with another message
+        # The last response. A duplicate of it is delayed, to share a batch with another message.
         self._response: AppendResponse | None = None
         self._task = asyncio.get_running_loop().create_task(self._run())
 
@@ -106,7 +106,7 @@ class Peer:
             self._wake.set()
 
     def poke(self) -> None:
-        """Send a batch even if there is no message: it says whether something is wrong here."""
+        """Send a batch even if it has no messages, to report this member's problem."""
         self._poked = True
         self._wake.set()
 
@@ -125,12 +125,12 @@ class Peer:
             try:
                 await self._session()
             except (Exception, asyncio.CancelledError) as error:
-                why = reason_of(error)
-                if self.connected or why != self._last_error:
+                reason = reason_of(error)
+                if self.connected or reason != self._last_error:
                     logger.info(
-                        "cannot connect to a peer %s", fields(member=self.name, address=self.address, error=why)
+                        "cannot connect to a peer %s", fields(member=self.name, address=self.address, error=reason)
                     )
-                self._last_error = why
+                self._last_error = reason
             if self.guest:
                 self._transport.dismiss(self)
                 return
@@ -161,7 +161,7 @@ class Peer:
                     await self._wake.wait()
                     continue
                 if all(map(_can_wait, self._queue)):
-                    await _some_turns()
+                    await _wait_for_batching()
                 await link.write(self._next_batch())
                 if not self.connected:
                     logger.info("connected %s", fields(member=self.name, address=self.address, by=link.protocol))
@@ -220,7 +220,7 @@ async def _by_stream(address: str, name: str, tls: TlsFiles, closing: AsyncExitS
 
 
 async def _by_grpc(address: str, name: str, tls: TlsFiles, closing: AsyncExitStack) -> _Link:
-    """The call is written to explicitly: a request iterator would go on eating the queue after its call is dead."""
+    """Connect over gRPC. Writes are explicit, because a request iterator would drain the queue of a dead call."""
     call = rpc.RaftTransportStub(await closing.enter_async_context(open_channel(address, name, tls))).Deliver()
     await call.wait_for_connection()
 
@@ -231,12 +231,12 @@ async def _by_grpc(address: str, name: str, tls: TlsFiles, closing: AsyncExitSta
     return _Link("gRPC", write, asyncio.ensure_future(call))
 
 
-async def _some_turns() -> None:
+async def _wait_for_batching() -> None:
     loop = asyncio.get_running_loop()
-    ends = loop.time() + WAITING_S
+    deadline = loop.time() + WAITING_S
     for _ in range(WAITING_TURNS):
         await asyncio.sleep(0)
-        if loop.time() >= ends:
+        if loop.time() >= deadline:
             return
 
 

@@ -25,7 +25,7 @@ class ReadQueue:
         return bool(self._confirming)
 
     def add(self, asker: str, context: int) -> None:
-        """A read arrived."""
+        """Queue a read for the next round."""
         self.waiting.append((asker, context))
 
     def begin(self, commit: int) -> None:
@@ -36,7 +36,7 @@ class ReadQueue:
         self._acknowledged.clear()
 
     def acknowledge(self, name: str, number: int) -> None:
-        """A member followed this leader when round `number` reached it."""
+        """Record a member's heartbeat response for round `number`."""
         if number == self.round:
             self._acknowledged.add(name)
 

@@ -1,7 +1,7 @@
 """Receives Raft messages and snapshots from other members, over a `stream` or gRPC.
 
-Only members speak here: a certificate signed by the cluster's CA with the common name `system:member:NAME`, which must
-be the sender of what it sends.
+A client needs a certificate from the cluster CA with the common name `system:member:NAME`, and can send messages only as
+NAME.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class _RefusedError(Exception):
 
 
 class Servicer(rpc.RaftTransportServicer):
-    """Of the member `name`; `heard` is called with each batch's sender, its address, and what is wrong with it.
+    """The Raft server of member `name`. `heard` is called with each batch's sender, address and reported problem.
 
     `foreign` is called with a sender that belongs to another cluster.
     """
@@ -51,7 +51,7 @@ class Servicer(rpc.RaftTransportServicer):
     async def serve(self, stream: Stream) -> None:
         """Take batches until the stream ends (OSError), or its sender is refused."""
         names = stream.common_names
-        if len(names) != 1 or not names[0].startswith(MEMBER_PREFIX):  # before a byte of theirs is kept
+        if len(names) != 1 or not names[0].startswith(MEMBER_PREFIX):  # checked before reading any message
             await stream.refuse(
                 f"only members may connect: the client certificate must have the common name {MEMBER_PREFIX}NAME"
             )
@@ -81,7 +81,7 @@ class Servicer(rpc.RaftTransportServicer):
         for message in batch.messages:
             try:
                 messages.append(wire.decode(message, sender, self._name))
-            except ValueError as error:  # a newer member's: as good as lost
+            except ValueError as error:  # a message type of a newer version is treated as lost
                 logger.warning("cannot decode a Raft message %s", fields(sender=sender, error=str(error)))
         if messages:
             self._receiver.receive(messages)
@@ -122,18 +122,18 @@ class Servicer(rpc.RaftTransportServicer):
     def _admit(self, names: Sequence[str], sender: str, cluster_id: str) -> None:
         """Refuse a sender that is not a member, speaks for another, or belongs to another cluster."""
         if names != [MEMBER_PREFIX + sender]:
-            shown = ", ".join(names) or "none"
+            actual = ", ".join(names) or "none"
             raise _RefusedError(
                 grpc.StatusCode.PERMISSION_DENIED,
                 f"only members may connect: the certificate of {sender} must have the common name "
-                f"{MEMBER_PREFIX}{sender}, not {shown}",
+                f"{MEMBER_PREFIX}{sender}, not {actual}",
             )
-        own = self._receiver.cluster_id
-        if own and cluster_id and own != cluster_id:
+        own_id = self._receiver.cluster_id
+        if own_id and cluster_id and own_id != cluster_id:
             self._foreign(sender)
             raise _RefusedError(
                 grpc.StatusCode.FAILED_PRECONDITION,
-                f"cluster ID mismatch: {sender} belongs to cluster {cluster_id}, and {self._name} to cluster {own}. A "
+                f"cluster ID mismatch: {sender} belongs to cluster {cluster_id}, and {self._name} to cluster {own_id}. A "
                 "member cannot join with the data of another cluster",
             )
 

@@ -6,11 +6,10 @@ crash and removed. Layout, all integers little-endian:
     magic "STSNAP01" | frame(meta as JSON) | frame(chunk)... | end marker | number of chunks
     frame: length u32 | CRC-32 of the bytes u32 | bytes
 
-Room for the next snapshot is kept in the file `room-for-snapshot`, so that the log can be compacted on a full disk too.
-It is what a new snapshot is written into.
+The file `room-for-snapshot` reserves space for the next snapshot, which is written into it. The log can therefore be
+compacted even on a full disk.
 
-A snapshot on its way from the leader grows in `incoming-INDEX-TERM`, byte for byte the same file, so that a transfer
-that was interrupted goes on where it stopped.
+A snapshot from the leader is copied byte for byte to `incoming-INDEX-TERM`, so an interrupted transfer can resume.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ class SnapshotStore:
 
     def __init__(self, files: Files) -> None:
         self._files = files
-        self._room_lock = Lock()  # the log's thread makes the room, the snapshots' thread takes it
+        self._room_lock = Lock()  # the log thread creates the reserve file, and the snapshot thread consumes it
 
     def newest(self) -> SnapshotMeta | None:
         """The meta of the newest snapshot; None when there is none. Raises LogDamagedError."""
@@ -83,9 +82,7 @@ class SnapshotStore:
                 self._files.remove(name)
 
     def reserve_space(self, log_bytes: int) -> bool:
-        """Reserve room for the next snapshot, at most what the newest takes and the log has grown since; return whether
-        the disk has it.
-        """
+        """Reserve the size of the newest snapshot plus `log_bytes`, and return whether the disk had the space."""
         with self._room_lock:
             newest = [name for name in self._files.names() if name.startswith("snapshot-")][-1:]
             size = log_bytes
@@ -121,9 +118,7 @@ class SnapshotStore:
             file.write(offset, data)
 
     def check_incoming(self, meta: SnapshotMeta) -> None:
-        """Read a snapshot that has arrived from end to end, and sync it. Raises LogDamagedError, and removes it
-        then.
-        """
+        """Verify and sync a received snapshot. If it is damaged, remove it and raise LogDamagedError."""
         name = _name("incoming", meta)
         try:
             if self._read_meta(name) != meta:
@@ -199,9 +194,9 @@ class SnapshotStore:
                 return data, offset + FRAME.size + length
         raise self._damaged(name, offset, "a checksum does not match")
 
-    def _damaged(self, name: str, offset: int, what: str) -> LogDamagedError:
+    def _damaged(self, name: str, offset: int, reason: str) -> LogDamagedError:
         return LogDamagedError(
-            f"snapshot {self._files.describe(name)} is damaged at byte {offset}: {what}. If the other members are "
+            f"snapshot {self._files.describe(name)} is damaged at byte {offset}: {reason}. If the other members are "
             "healthy, stop this member, move its raft directory aside, remove it from the cluster and add it again."
         )
 

@@ -11,7 +11,7 @@ from control.raft.transport import Transport
 
 
 def describe(core: Core, transport: Transport, applied: int, problem: str) -> RaftStatus:
-    """The status of a member that takes part."""
+    """Return the status of a running member."""
     members = tuple(_member(core, transport, name, problem) for name in core.membership.names)
     return RaftStatus(
         name=core.name,
@@ -32,7 +32,7 @@ def describe(core: Core, transport: Transport, applied: int, problem: str) -> Ra
 
 
 def explain(error: Exception, where: str, segment_bytes: int) -> str:
-    """Say why a member stopped taking part, and what to expect."""
+    """Return a message that explains why the member halted, and whether it will resume."""
     if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
         need = max(1, segment_bytes >> 20)
         return f"{FULL}: the log in {where} needs {need} MiB more. This member resumes when disk space is available"
@@ -42,7 +42,7 @@ def explain(error: Exception, where: str, segment_bytes: int) -> str:
 
 
 def disk_space_message(where: str, segment_bytes: int) -> str:
-    """Say that the log lives on its reserve."""
+    """Return the message for a log that is using its reserved space."""
     need = max(1, segment_bytes >> 20)
     return (
         f"{FULL}: the log in {where} is using its reserved space and needs {need} MiB more. Delete objects, or free "
@@ -57,7 +57,7 @@ def _member(core: Core, transport: Transport, name: str, own_problem: str) -> Me
         return MemberStatus(name, address, role, core.log.stable, reachable=True, problem=own_problem)
     peer = core.progress.get(name)
     reachable = transport.reachable(name)
-    problem = transport.problem(name) if reachable else ""  # what it said before it went away is no news
+    problem = transport.problem(name) if reachable else ""  # an unreachable member's last report is stale
     return MemberStatus(name, address, role, peer.match if peer else 0, reachable=reachable, problem=problem)
 
 

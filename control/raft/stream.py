@@ -8,8 +8,8 @@ reads and writes them itself (ADR 020).
 The greeting distinguishes these connections from gRPC's, which begin with TLS and share the port: `Listener` passes
 them on untouched. A member of an older version hangs up on it.
 
-Each end sends an empty message when it had nothing to say for a second, and gives the connection up when it has heard
-nothing for `IDLE_TIMEOUT_S`.
+Each end sends an empty keepalive message after an idle second, and closes the connection if it receives nothing for
+`IDLE_TIMEOUT_S`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 
 GREETING: Final = b"steersman-raft/1\n"
 LENGTH_BYTES: Final = 4
-IDLE_TIMEOUT_S: Final = 4  # counted second by second: when this process stands still, the other end is not to blame
+IDLE_TIMEOUT_S: Final = 4  # counted in timer ticks, so that a pause of this process does not time out the peer
 HANDSHAKE_S: Final = 10.0  # for a client to get through greeting and handshake
 LINGER_S: Final = 2.0  # for a client to read why it is refused
 CHUNK_BYTES: Final = 256 << 10
@@ -46,12 +46,12 @@ class Stream:
         self._reader = reader
         self._writer = writer
         self._silent_s = 0
-        self._spoke = False
+        self._sent_since_tick = False
         self._timer = asyncio.get_running_loop().call_later(1, self._tick)
 
     @property
     def common_names(self) -> list[str]:
-        """Of the other end's certificate."""
+        """The common names in the peer's certificate."""
         subject = self._writer.get_extra_info("peercert")["subject"]
         return [value for part in subject for name, value in part if name == "commonName"]
 
@@ -73,11 +73,11 @@ class Stream:
         self._send(message)
         await self._writer.drain()
 
-    async def refuse(self, why: str) -> None:
-        """Say why, and wait until the other end hangs up: a connection that is reset loses what was not read."""
+    async def refuse(self, reason: str) -> None:
+        """Send the reason for a refusal and wait for the peer to close, because a reset would discard unread data."""
         with suppress(OSError):  # TimeoutError is one
             async with asyncio.timeout(LINGER_S):
-                await self.write(why.encode())
+                await self.write(reason.encode())
                 while await self._reader.read(CHUNK_BYTES):
                     pass
 
@@ -87,7 +87,7 @@ class Stream:
         _abort(self._writer)
 
     def _send(self, message: bytes) -> None:
-        self._spoke = True
+        self._sent_since_tick = True
         self._writer.write(len(message).to_bytes(LENGTH_BYTES) + message)
 
     def _tick(self) -> None:
@@ -96,9 +96,9 @@ class Stream:
             self._reader.set_exception(ConnectionError(f"no data received for {IDLE_TIMEOUT_S} s"))
             self.close()
             return
-        if not self._spoke:
+        if not self._sent_since_tick:
             self._send(b"")
-        self._spoke = False
+        self._sent_since_tick = False
         self._timer = asyncio.get_running_loop().call_later(1, self._tick)
 
 
@@ -118,9 +118,9 @@ async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
     return Stream(reader, writer)
 
 
-async def _is_greeted(reader: StreamReader, begun: bytes = b"") -> bool:
+async def _is_greeted(reader: StreamReader, prefix: bytes = b"") -> bool:
     try:
-        return begun + await reader.readexactly(len(GREETING) - len(begun)) == GREETING
+        return prefix + await reader.readexactly(len(GREETING) - len(prefix)) == GREETING
     except (asyncio.IncompleteReadError, ConnectionResetError):
         return False
 
@@ -143,7 +143,7 @@ class Listener:
     async def start(self, address: str) -> None:
         """Listen on host:port. Raises OSError."""
         host, port = _split(address)
-        everywhere = host in ("", "::")  # of both families
+        everywhere = host in ("", "::")  # both IPv4 and IPv6
         self._server = await asyncio.start_server(
             self._accepted, None if everywhere else host, port, reuse_address=True, limit=CHUNK_BYTES
         )
@@ -169,7 +169,7 @@ class Listener:
             if first == GREETING[:1]:
                 await self._greet(first, reader, writer)
             elif first:
-                await self._pass_on(first, reader, writer)
+                await self._proxy_to_grpc(first, reader, writer)
         except OSError as error:
             logger.debug("a connection to the Raft port ended: %s", error)
         except Exception:
@@ -188,7 +188,7 @@ class Listener:
         finally:
             stream.close()
 
-    async def _pass_on(self, first: bytes, reader: StreamReader, writer: StreamWriter) -> None:
+    async def _proxy_to_grpc(self, first: bytes, reader: StreamReader, writer: StreamWriter) -> None:
         inner = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         try:
             inner.connect(self._grpc_socket)  # here, because uvloop connects to no abstract name
@@ -213,12 +213,12 @@ async def _copy(reader: StreamReader, writer: StreamWriter) -> None:
 
 
 def _abort(writer: StreamWriter) -> None:
-    with suppress(AttributeError):  # asyncio's, of a transport with TLS that is closed already
+    with suppress(AttributeError):  # asyncio raises this for a TLS transport that is already closed
         writer.transport.abort()
 
 
 def _context(side: ssl._SSLMethod, tls: TlsFiles) -> ssl.SSLContext:
-    """From the files as they are now, so that a renewed certificate needs no restart. Raises OSError."""
+    """Build a TLS context from the current files, so that renewal needs no restart. Raises OSError."""
     context = ssl.SSLContext(side)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.verify_mode = ssl.CERT_REQUIRED

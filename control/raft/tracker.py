@@ -70,7 +70,7 @@ class Progress:
             self.paused = True
 
     def accepted(self, index: int) -> bool:
-        """Take note that everything up to `index` is durable there; return whether that is news."""
+        """Record that the peer has stored the entries up to `index`, and return whether `match` advanced."""
         while self._inflight and self._inflight[0][0] <= index:
             self._inflight_bytes -= self._inflight.popleft()[1]
         self.paused = False
@@ -81,11 +81,10 @@ class Progress:
         return True
 
     def rejected(self, index: int, retry_at: int) -> bool:
-        """Handle a refusal of an Append that followed `index`: probe at `retry_at` or before; return whether it was
-        news.
+        """Handle a rejected Append that followed `index`, by probing at `retry_at` or earlier.
 
-        Answers that come late or twice are recognised: something at or below `match` cannot be missing, and a probe
-        has exactly one Append under way.
+        Return False for a stale or duplicate response. Entries up to `match` cannot be missing, and a probe has exactly
+        one Append in flight.
         """
         if self.state is ProgressState.REPLICATE:
             if index <= self.match:

@@ -10,7 +10,7 @@ from control.raft.messages import InstallSnapshot, Message, SnapshotMeta
 
 
 class Receiver(Protocol):
-    """What a transport hands things to: the node."""
+    """The callbacks of a transport, which `RaftNode` implements."""
 
     @property
     def cluster_id(self) -> str:
@@ -18,7 +18,7 @@ class Receiver(Protocol):
         ...
 
     def stranger(self, name: str) -> str:
-        """The message for a sender that is not a member; empty: nothing."""
+        """Return an error message if the sender is known not to be a member, otherwise ""."""
         ...
 
     def receive(self, messages: Sequence[Message]) -> None:
@@ -30,7 +30,7 @@ class Receiver(Protocol):
         ...
 
     def snapshot_sent(self, name: str, *, arrived: bool) -> None:
-        """A snapshot has arrived, or has not."""
+        """Record whether a snapshot was delivered."""
         ...
 
     async def incoming_size(self, meta: SnapshotMeta) -> int:
@@ -42,7 +42,7 @@ class Receiver(Protocol):
         ...
 
     async def finish_snapshot(self, message: InstallSnapshot) -> None:
-        """All of it arrived. Raises LogDamagedError when it does not check out."""
+        """Verify and install a fully received snapshot. Raises LogDamagedError."""
         ...
 
 
@@ -70,7 +70,7 @@ class Transport(Protocol):
         ...
 
     def announce(self, problem: str) -> None:
-        """Report to the other members what is wrong here (empty: nothing any more)."""
+        """Report this member's problem to its peers. An empty string clears it."""
         ...
 
     def reachable(self, name: str) -> bool:

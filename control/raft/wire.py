@@ -9,7 +9,7 @@ from control.raft import transport_pb2 as pb
 
 
 class UnknownMessageError(ValueError):
-    """A newer member said something that this one does not know."""
+    """The message type is unknown to this version."""
 
 
 def encode(message: m.Message) -> pb.Message:
