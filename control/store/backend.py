@@ -1,7 +1,7 @@
 """The interface of a storage backend: a store with a life cycle, leadership and administration.
 
-The embedded store (`embedded`) and the one on etcd (`etcd.store`) are backends. What a backend has no use for, its
-`raft` refuses with an error that says what to do instead.
+The backends are `embedded` and `etcd.store`. An administrative operation that does not apply to a backend raises an
+error that says what to do instead.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ class Administration(Protocol):
         ...
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]:
-        """The state as of now, to be kept."""
+        """Take a snapshot of the current state."""
         ...
 
     async def purge(self) -> None:
-        """Leave nothing on the disk but what is encrypted with the present key."""
+        """Rewrite the stored data, so that it no longer needs any older encryption key."""
         ...
 
 
@@ -61,7 +61,7 @@ class Backend(Store, Protocol):
         ...
 
     async def start(self) -> None:
-        """Load the state and take part."""
+        """Load the state and join the cluster."""
         ...
 
     async def stop(self) -> None:
@@ -69,7 +69,7 @@ class Backend(Store, Protocol):
         ...
 
     def leadership(self) -> AsyncIterator[LeaderState]:
-        """Follow who leads: the present state at once, then every change."""
+        """Yield the current leader state, then every change."""
         ...
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> None:

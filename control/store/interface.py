@@ -29,7 +29,7 @@ class Record(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Cause(Record, frozen=True):
-    """What led to a write: the revision that was observed (0: none) and who decided."""
+    """The cause of a write: the observed revision (0 if none) and the actor."""
 
     revision: int = 0
     actor: str = ""
@@ -125,16 +125,14 @@ class Event(Record, frozen=True):
 
 
 class EventBatch(Record, frozen=True):
-    """Events of one or more whole revisions; everything up to `revision` was delivered (`events` may be empty:
-    progress).
-    """
+    """The events of whole revisions, complete up to `revision`. An empty batch is a progress notification."""
 
     events: tuple[Event, ...]
     revision: int
 
 
 class StoreError(Exception):
-    """Base of what the store refuses with."""
+    """The base class of store errors."""
 
 
 class NoLeaderError(StoreError):
@@ -147,7 +145,7 @@ class NoLeaderError(StoreError):
 
 
 class CompactedError(StoreError):
-    """The revision asked for was forgotten; `oldest`, written at `since` if that is known, is still there."""
+    """The requested revision was compacted. `oldest` is the oldest available revision, written at `since`."""
 
     def __init__(self, revision: int, oldest: int, since: dt.datetime | None = None) -> None:
         when = f" ({since:%Y-%m-%dT%H:%M:%SZ})" if since is not None else ""
@@ -165,7 +163,7 @@ class StoreFullError(StoreError):
     """There is no room for writes; deletes may still go through.
 
     Attributes:
-        leaderless: the full disk is why nobody leads here; another leader may come.
+        leaderless: this member has no leader because of the full disk. Another member may still be elected.
     """
 
     def __init__(self, message: str, *, leaderless: bool = False) -> None:
@@ -178,11 +176,11 @@ class OverloadedError(StoreError):
 
 
 class ElsewhereError(StoreError):
-    """The operation is not one of this store; the message says what performs it."""
+    """The backend does not support the operation. The message names the tool that does."""
 
 
 class TooSlowError(StoreError):
-    """A watcher fell so far behind that the changes it still has to see are forgotten: it must list again."""
+    """A watcher fell so far behind that its next events were compacted. It must list again."""
 
 
 class Watch(Protocol):
@@ -197,9 +195,9 @@ class Watch(Protocol):
         ...
 
     def drain(self) -> Sequence[Event] | None:
-        """What came since the last call, without waiting, for readers that do not iterate; everything this member has
-        applied by now is in it. None: the watch fell behind what is remembered, and its follower must begin again from
-        `present`.
+        """Return the events applied since the last call, without waiting. This is an alternative to iterating.
+
+        Return None if the watch has fallen behind. The caller must then start again from `Store.present`.
         """
         ...
 
@@ -218,7 +216,7 @@ class Store(Protocol):
 
     @property
     def compacted(self) -> int:
-        """Revisions up to and including this one are forgotten (0: none are)."""
+        """Revisions up to and including this one are compacted (0: none)."""
         ...
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:

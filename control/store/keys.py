@@ -35,57 +35,57 @@ class SortedKeys:
             lasts.append(key)
             self._size = 1
             return
-        at = bisect_left(lasts, key)
-        if at == len(lasts):
-            at -= 1
-            block = blocks[at]
+        block_index = bisect_left(lasts, key)
+        if block_index == len(lasts):
+            block_index -= 1
+            block = blocks[block_index]
             block.append(key)
-            lasts[at] = key
+            lasts[block_index] = key
         else:
-            block = blocks[at]
-            place = bisect_left(block, key)
-            if block[place] == key:
+            block = blocks[block_index]
+            position = bisect_left(block, key)
+            if block[position] == key:
                 return
-            block.insert(place, key)
+            block.insert(position, key)
         self._size += 1
         if len(block) > 2 * BLOCK:
-            blocks.insert(at + 1, block[BLOCK:])
+            blocks.insert(block_index + 1, block[BLOCK:])
             del block[BLOCK:]
-            lasts.insert(at, block[-1])
+            lasts.insert(block_index, block[-1])
 
     def discard(self, key: str) -> None:
         """Remove a key; one that is not there changes nothing."""
         blocks, lasts = self._blocks, self._lasts
-        at = bisect_left(lasts, key)
-        if at == len(lasts):
+        block_index = bisect_left(lasts, key)
+        if block_index == len(lasts):
             return
-        block = blocks[at]
-        place = bisect_left(block, key)
-        if block[place] != key:
+        block = blocks[block_index]
+        position = bisect_left(block, key)
+        if block[position] != key:
             return
-        del block[place]
+        del block[position]
         self._size -= 1
         if block:
-            lasts[at] = block[-1]
+            lasts[block_index] = block[-1]
         else:
-            del blocks[at], lasts[at]
+            del blocks[block_index], lasts[block_index]
 
     def under(self, prefix: str, after: str = "") -> Iterator[str]:
-        """Walk the keys that begin with `prefix`, those after `after` only. Not to be mixed with changes."""
+        """Iterate over the keys with `prefix` that sort after `after`. Do not modify the set meanwhile."""
         blocks = self._blocks
-        beyond = after >= prefix and after != ""
-        start = after if beyond else prefix
-        search = bisect_right if beyond else bisect_left
-        for at in range(bisect_left(self._lasts, start), len(blocks)):
-            block = blocks[at]
+        exclusive = after >= prefix and after != ""
+        start = after if exclusive else prefix
+        search = bisect_right if exclusive else bisect_left
+        for block_index in range(bisect_left(self._lasts, start), len(blocks)):
+            block = blocks[block_index]
             first = search(block, start) if block[0] <= start else 0
             if block[-1].startswith(prefix):
                 yield from block[first:] if first else block
                 continue
-            for place in range(first, len(block)):
-                if not block[place].startswith(prefix):
+            for position in range(first, len(block)):
+                if not block[position].startswith(prefix):
                     return
-                yield block[place]
+                yield block[position]
 
     def count(self, prefix: str) -> int:
         """How many keys begin with `prefix`."""
@@ -95,10 +95,10 @@ class SortedKeys:
 
     def _rank(self, key: str) -> int:
         """How many keys come before `key`."""
-        at = bisect_left(self._lasts, key)
-        if at == len(self._lasts):
+        block_index = bisect_left(self._lasts, key)
+        if block_index == len(self._lasts):
             return self._size
-        return sum(map(len, self._blocks[:at])) + bisect_left(self._blocks[at], key)
+        return sum(map(len, self._blocks[:block_index])) + bisect_left(self._blocks[block_index], key)
 
 
 def _end(prefix: str) -> str:

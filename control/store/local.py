@@ -29,7 +29,7 @@ class LocalStore(Store):
         self.history = self._applied.history
         self._failure: StoreError | None = None
         self._leader = LeaderState(name, 1, is_self=True)
-        self._led = asyncio.Event()
+        self._leader_changed = asyncio.Event()
 
     @property
     def revision(self) -> int:
@@ -38,7 +38,7 @@ class LocalStore(Store):
 
     @property
     def compacted(self) -> int:
-        """Revisions up to and including this one are forgotten."""
+        """Revisions up to and including this one are compacted."""
         return self._applied.state.compacted
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:
@@ -53,7 +53,7 @@ class LocalStore(Store):
 
     @property
     def is_alone(self) -> bool:
-        """Whether this member is the only writer. See `Store.is_alone`: tests want their barriers to be asked for."""
+        """Always False, so that tests exercise barriers. See `Store.is_alone`."""
         return False
 
     async def barrier(self) -> int:
@@ -111,19 +111,19 @@ class LocalStore(Store):
         return self._leader.is_self
 
     async def leadership(self) -> AsyncIterator[LeaderState]:
-        """Follow who leads: the present state at once, then every change."""
+        """Yield the current leader state, then every change."""
         last: LeaderState | None = None
         while True:
             while self._leader == last:
-                await self._led.wait()
+                await self._leader_changed.wait()
             last = self._leader
             yield last
 
     def lead(self, leader: str) -> None:
         """Let `leader` lead from now on: this store's own name, another's, or "" for nobody."""
         self._leader = LeaderState(leader, self._leader.term + 1, is_self=leader == self.name)
-        self._led.set()
-        self._led = asyncio.Event()
+        self._leader_changed.set()
+        self._leader_changed = asyncio.Event()
 
     def fail_next(self, error: StoreError) -> None:
         """Make the next commit raise `error` and write nothing."""

@@ -1,13 +1,12 @@
 """Carries a state over into a new cluster, after a snapshot restore or a recovery from lost quorum.
 
-The new cluster goes on at a much higher revision than the old one can have reached. A client that watched the old one
-may have seen revisions that the state at hand does not have: if the new cluster gave those numbers again, a watcher
-that comes back would wait for its next revision and miss, in silence, what happened under the numbers it knows. As it
-is, its revision is forgotten here, so it gets an error and lists everything again. For the same reason no history is
-carried over: the revisions between do not exist.
+The new cluster starts at a much higher revision than the old one can have reached. A client may have seen revisions
+that the restored state lacks. If the new cluster reused those numbers, a resuming watcher would silently miss their
+changes. With the gap, its revision counts as compacted, so it gets an error and lists again. No history is carried over,
+because the revisions in the gap do not exist.
 
-The one change that the new cluster begins with, at `ORIGIN`, says where it comes from. Everything is a function of what
-goes in, so members that restore the same snapshot begin with the same bytes.
+The new cluster's first write, at `ORIGIN`, records where the state came from. The result is deterministic, so members
+that restore the same snapshot start with identical bytes.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from control.store import snapshot
 
 ORIGIN: Final = "/cluster/origin"
 MEMBERS: Final = "/cluster/members/"  # addresses of the old members: the new ones announce themselves
-# revisions: more than a cluster writes in a year at 30 a second, nothing of 63 bits
+# More than a year of writes at 30 per second, and negligible in a 63-bit counter.
 REVISION_GAP: Final = 1_000_000_000
 ACTOR: Final = "system:recovery"
 
@@ -30,7 +29,7 @@ class Origin(msgspec.Struct, frozen=True):
     """Where a cluster's state comes from."""
 
     cluster: str  # the id of the cluster that wrote it
-    revision: int  # there
+    revision: int  # the state's revision in that cluster
     how: str  # "snapshot" or "recovery"
 
 

@@ -16,9 +16,8 @@ import msgspec
 
 from control.store.interface import StoreError
 
-FORMAT = (
-    1  # raise it, and control.raft.format.FORMAT, when the meaning of the bytes changes; keep reading the older ones
-)
+# Increment this and control.raft.format.FORMAT when the encoding changes. Keep older formats readable.
+FORMAT = 1
 # Bytes of records per chunk: large enough to amortise a message, small enough not to delay heartbeats.
 CHUNK = 256 * 1024
 HEADER, RECORDS, TRAILER = b"H", b"R", b"T"
@@ -32,7 +31,7 @@ class SnapshotDamagedError(StoreError):
 
 
 class Header(msgspec.Struct, frozen=True, array_like=True):
-    """What the snapshot holds."""
+    """The first chunk of a snapshot."""
 
     revision: int
     compacted: int
@@ -43,7 +42,7 @@ class Header(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Trailer(msgspec.Struct, frozen=True, array_like=True):
-    """What was written before it."""
+    """The last chunk of a snapshot, with the record count and the checksum of all earlier chunks."""
 
     records: int
     checksum: int

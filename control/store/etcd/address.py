@@ -16,9 +16,9 @@ class EtcdAddress:
 
     Attributes:
         endpoints: host:port of etcd's members, tried in this order.
-        prefix: what every key begins with; clusters that share an etcd have one each, none a prefix of another.
-        compact: whether the leader compacts etcd to the budget of history. Compaction is of the whole etcd: "off"
-            leaves it to etcd's own settings, where others use it too.
+        prefix: the prefix of all keys. Clusters that share an etcd need prefixes that do not overlap.
+        compact: whether the leader compacts etcd to the history budget. Compaction affects all users of etcd, so
+            "off" leaves it to etcd's own settings.
     """
 
     endpoints: tuple[str, ...]

@@ -26,7 +26,7 @@ class EtcdAdministration:
 
     Args:
         expected: names of members that are shown even while they do not run.
-        etcdctl: how to call it on this host.
+        etcdctl: the etcdctl command line for this host, for error messages.
     """
 
     def __init__(
@@ -51,18 +51,18 @@ class EtcdAdministration:
 
     def status(self) -> RaftStatus:
         """The members as etcd shows them; the fields for Raft's log indexes hold revisions."""
-        state, present = self._election.state, self._election.members
+        state, running = self._election.state, self._election.members
         problem = self._follower.problem or self._election.problem
         members = tuple(
             MemberStatus(
                 name=name,
-                address=present[name].address if name in present else "",
+                address=running[name].address if name in running else "",
                 role="leader" if name == state.leader else "follower",
                 match=0,
-                reachable=name in present,
+                reachable=name in running,
                 problem=problem if name == self._name else "",
             )
-            for name in sorted({self._name, *self._expected, *present})
+            for name in sorted({self._name, *self._expected, *running})
         )
         revision, compacted = self._store.revision, self._store.compacted
         return RaftStatus(

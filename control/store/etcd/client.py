@@ -1,15 +1,13 @@
 """The etcd client: uses the endpoint that responded last, and fails over to the next.
 
-Every call has a time-out, so a member that fell silent costs one of them. What went wrong is sorted by what it means
-for the outcome: `EtcdRefusedError` (etcd said no: nothing was done), `EtcdUnsureError` (the call may have been carried
-out, or may still be). Reads are tried again on the next member; for writes, the caller finds out what happened
-(`store`).
+Every call has a timeout. `EtcdRefusedError` means that etcd rejected the call and nothing was changed. `EtcdUnsureError`
+means that the call may have been applied, or may still be. Reads are retried on the next endpoint. For writes, the
+caller determines the outcome (see `store`).
 
-A watch has no time-out. It is given up when another call found its member silent: a member that stands still keeps its
-connections open, and nothing would ever arrive.
+A watch has no timeout. It is cancelled when another call to its endpoint fails, because a frozen etcd member keeps its
+connections open without sending anything.
 
-Calls ask that the member has a leader ("hasleader"), so that a member cut off from its majority refuses rather than
-stalls.
+Calls require a leader ("hasleader"), so that a partitioned etcd member returns an error instead of hanging.
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ from control.store.etcd.address import EtcdAddress, EtcdTls
 from control.store.interface import OverloadedError, StoreError, StoreFullError
 from steersman_common.cancellation import is_cancelled
 
-CALL_S: Final = 1.5  # of one try: an etcd election takes about a second, a silent member must not cost more
+CALL_S: Final = 1.5  # timeout per attempt: slightly longer than an etcd election
 DEFRAGMENT_S: Final = 120.0  # a file of 2 GiB takes some 20 s on a good disk
 METADATA: Final = (("hasleader", "true"),)
 OPTIONS: Final = (
@@ -81,18 +79,18 @@ class Endpoint:
         self.lease = rpc_grpc.LeaseStub(self.channel)
         self.maintenance = rpc_grpc.MaintenanceStub(self.channel)
         self.cluster = rpc_grpc.ClusterStub(self.channel)
-        self.watches: set[Any] = set()  # calls that wait for what changes
+        self.watches: set[Any] = set()  # open watch calls
 
 
 class EtcdClient:
-    """The members of one etcd cluster, one of which is asked. Made in a running event loop; `close` it in the end."""
+    """A client of one etcd cluster. Create it in a running event loop, and `close` it when done."""
 
     def __init__(self, address: EtcdAddress, tls: EtcdTls) -> None:
         credentials = grpc.ssl_channel_credentials(
             tls.ca.read_bytes(), tls.key.read_bytes(), tls.certificate.read_bytes()
         )
         self._endpoints = [Endpoint(endpoint, credentials) for endpoint in address.endpoints]
-        self._at = 0
+        self._current = 0
         self.cluster_id = ""  # hexadecimal, as etcd shows it; known after the first answer
 
     @property
@@ -103,12 +101,12 @@ class EtcdClient:
     @property
     def endpoint(self) -> Endpoint:
         """The member that is asked next."""
-        return self._endpoints[self._at]
+        return self._endpoints[self._current]
 
     def mark_failed(self, endpoint: Endpoint) -> None:
-        """Ask the next member from now on, unless that was decided already; watches go with it."""
+        """Fail over to the next endpoint and cancel this endpoint's watches, unless that already happened."""
         if endpoint is self.endpoint and len(self._endpoints) > 1:
-            self._at = (self._at + 1) % len(self._endpoints)
+            self._current = (self._current + 1) % len(self._endpoints)
             abandoned, endpoint.watches = endpoint.watches, set()
             for call in abandoned:
                 call.cancel()
@@ -120,47 +118,57 @@ class EtcdClient:
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         """Read. Raises EtcdError when no member answers."""
-        return await self._ask(lambda endpoint: endpoint.kv.Range(request, timeout=CALL_S, metadata=METADATA))
+        return await self._call_with_failover(
+            lambda endpoint: endpoint.kv.Range(request, timeout=CALL_S, metadata=METADATA)
+        )
 
     async def read(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
         """Read several keys as of one point in time."""
-        return await self._ask(lambda endpoint: endpoint.kv.Txn(request, timeout=CALL_S, metadata=METADATA))
+        return await self._call_with_failover(
+            lambda endpoint: endpoint.kv.Txn(request, timeout=CALL_S, metadata=METADATA)
+        )
 
     async def txn(self, request: rpc.TxnRequest, timeout: float = CALL_S) -> rpc.TxnResponse:
         """Propose once. Raises EtcdUnsureError, EtcdRefusedError, StoreFullError, OverloadedError, ValueError (too
         large).
         """
-        return await self._once(lambda endpoint: endpoint.kv.Txn(request, timeout=timeout, metadata=METADATA))
+        return await self._call_once(lambda endpoint: endpoint.kv.Txn(request, timeout=timeout, metadata=METADATA))
 
     async def compact(self, revision: int, *, physical: bool = False) -> None:
-        """Have etcd forget everything before `revision`; `physical`: wait until it is gone from the file's pages in
-        use.
-        """
+        """Compact the revisions before `revision`. With `physical`, wait until they are removed from the database."""
         request = rpc.CompactionRequest(revision=revision, physical=physical)
-        await self._once(lambda endpoint: endpoint.kv.Compact(request, timeout=30.0, metadata=METADATA))
+        await self._call_once(lambda endpoint: endpoint.kv.Compact(request, timeout=30.0, metadata=METADATA))
 
     async def defragment(self, endpoint: Endpoint) -> None:
-        """Have one member rewrite its file; it answers nobody meanwhile."""
-        await self._once(lambda at: at.maintenance.Defragment(rpc.DefragmentRequest(), timeout=DEFRAGMENT_S), endpoint)
+        """Defragment one etcd member, which is unavailable meanwhile."""
+        await self._call_once(
+            lambda target: target.maintenance.Defragment(rpc.DefragmentRequest(), timeout=DEFRAGMENT_S), endpoint
+        )
 
     async def status(self, endpoint: Endpoint) -> rpc.StatusResponse:
         """One member's status."""
-        return await self._once(lambda at: at.maintenance.Status(rpc.StatusRequest(), timeout=CALL_S), endpoint)
+        return await self._call_once(
+            lambda target: target.maintenance.Status(rpc.StatusRequest(), timeout=CALL_S), endpoint
+        )
 
     async def member_list(self) -> rpc.MemberListResponse:
         """The members that etcd has."""
         request = rpc.MemberListRequest()
-        return await self._ask(lambda at: at.cluster.MemberList(request, timeout=CALL_S, metadata=METADATA))
+        return await self._call_with_failover(
+            lambda target: target.cluster.MemberList(request, timeout=CALL_S, metadata=METADATA)
+        )
 
     async def grant(self, ttl: int) -> rpc.LeaseGrantResponse:
         """A lease of `ttl` seconds."""
         request = rpc.LeaseGrantRequest(TTL=ttl)
-        return await self._ask(lambda endpoint: endpoint.lease.LeaseGrant(request, timeout=CALL_S, metadata=METADATA))
+        return await self._call_with_failover(
+            lambda endpoint: endpoint.lease.LeaseGrant(request, timeout=CALL_S, metadata=METADATA)
+        )
 
     async def revoke(self, lease: int) -> None:
         """Revoke a lease, and the keys attached to it."""
         request = rpc.LeaseRevokeRequest(ID=lease)
-        await self._once(lambda endpoint: endpoint.lease.LeaseRevoke(request, timeout=CALL_S, metadata=METADATA))
+        await self._call_once(lambda endpoint: endpoint.lease.LeaseRevoke(request, timeout=CALL_S, metadata=METADATA))
 
     async def keep_alive(self, lease: int) -> int:
         """Renew a lease; returns the seconds it has, 0 when it has expired."""
@@ -169,30 +177,29 @@ class EtcdClient:
             call: Any = endpoint.lease.LeaseKeepAlive(timeout=CALL_S, metadata=METADATA)
             try:
                 await call.write(rpc.LeaseKeepAliveRequest(ID=lease))
-                answer = await call.read()
+                response = await call.read()
             finally:
                 call.cancel()
-            if answer is grpc.aio.EOF:
+            if response is grpc.aio.EOF:
                 raise EtcdUnsureError(f"etcd at {endpoint.address} closed the lease keep-alive stream")
-            return answer
+            return response
 
-        return (await self._ask(once)).TTL
+        return (await self._call_with_failover(once)).TTL
 
     @asynccontextmanager
     async def watch(
         self, key: bytes, range_end: bytes, start_revision: int
     ) -> AsyncIterator[Callable[[], Awaitable[rpc.WatchResponse]]]:
-        """Follow a range from a revision: gives a function that waits for the next response. It raises EtcdUnsureError,
-        as beginning does.
+        """Watch a key range, and yield a function that waits for the next response. Both raise EtcdUnsureError.
 
-        Beginning has a time-out: a task that waits to send on a gRPC call is never woken if another task cancels the
-        call.
+        Opening the watch has a timeout, because a task that waits to write on a gRPC call is never woken if another
+        task cancels the call.
         """
         endpoint = self.endpoint
         call: Any = endpoint.watch.Watch(metadata=METADATA)
         endpoint.watches.add(call)
 
-        async def asked(step: Awaitable[T]) -> T:
+        async def checked(step: Awaitable[T]) -> T:
             try:
                 return await step
             except asyncio.CancelledError:
@@ -205,8 +212,8 @@ class EtcdClient:
                 self.mark_failed(endpoint)
                 raise _failure(error, endpoint) from error
 
-        async def following() -> rpc.WatchResponse:
-            response: Any = await asked(call.read())
+        async def next_response() -> rpc.WatchResponse:
+            response: Any = await checked(call.read())
             if response is grpc.aio.EOF:
                 self.mark_failed(endpoint)
                 raise EtcdUnsureError(f"etcd at {endpoint.address} closed a watch")
@@ -216,28 +223,28 @@ class EtcdClient:
             create = rpc.WatchCreateRequest(key=key, range_end=range_end, start_revision=start_revision)
             try:
                 async with asyncio.timeout(CALL_S):
-                    await asked(call.write(rpc.WatchRequest(create_request=create)))
+                    await checked(call.write(rpc.WatchRequest(create_request=create)))
             except TimeoutError:
                 self.mark_failed(endpoint)
                 raise EtcdUnsureError(f"etcd at {endpoint.address} did not accept a watch") from None
-            yield following
+            yield next_response
         finally:
             endpoint.watches.discard(call)
             call.cancel()
 
-    async def _ask(self, ask: Callable[[Endpoint], Awaitable[T]]) -> T:
-        """Try every member once, for calls that may be made twice."""
+    async def _call_with_failover(self, send: Callable[[Endpoint], Awaitable[T]]) -> T:
+        """Try each endpoint in turn. Use this only for calls that are safe to repeat."""
         for _ in self._endpoints[1:]:
             try:
-                return await self._once(ask)
+                return await self._call_once(send)
             except EtcdUnsureError:
                 continue
-        return await self._once(ask)
+        return await self._call_once(send)
 
-    async def _once(self, ask: Callable[[Endpoint], Awaitable[T]], endpoint: Endpoint | None = None) -> T:
+    async def _call_once(self, send: Callable[[Endpoint], Awaitable[T]], endpoint: Endpoint | None = None) -> T:
         endpoint = endpoint or self.endpoint
         try:
-            answer: Any = await ask(endpoint)
+            response: Any = await send(endpoint)
         except grpc.aio.AioRpcError as error:
             failure = _failure(error, endpoint)
             if isinstance(failure, EtcdUnsureError):
@@ -247,8 +254,8 @@ class EtcdClient:
             self.mark_failed(endpoint)
             raise
         if not self.cluster_id:
-            self.cluster_id = f"{answer.header.cluster_id:x}"
-        return answer
+            self.cluster_id = f"{response.header.cluster_id:x}"
+        return response
 
 
 def _failure(error: grpc.aio.AioRpcError, endpoint: Endpoint) -> Exception:

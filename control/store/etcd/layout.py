@@ -15,8 +15,8 @@ etcd raise the counter too), so one linearizable read of one key is a barrier; i
 objects, which etcd's deletions cannot; and its nonce tells a member whose connection broke whether its transaction was
 applied.
 
-Secrets (`encryption`) are encrypted before they are sent: etcd, its disk and its backups hold ciphertext. The splice is
-within.
+Secrets are encrypted before they are sent (`encryption`), so etcd and its backups contain only ciphertext. Their splice
+offset is inside the envelope.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class LayoutError(StoreError):
 
 
 class Header(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What is kept beside a value; time in milliseconds since the epoch."""
+    """The metadata that is stored before a value. `time` is in milliseconds since the epoch."""
 
     splice: int
     time: int
@@ -78,10 +78,10 @@ _record = msgspec.msgpack.Decoder(TxnRecord)
 
 
 class Layout:
-    """The keys under one prefix, and what of the values is encrypted.
+    """Maps store keys to etcd keys under one prefix, and encrypts and decrypts values.
 
     Attributes:
-        undecrypted: whether any value was met whose key is not here.
+        undecrypted: whether any value could not be decrypted.
     """
 
     def __init__(self, prefix: str, cipher: ValueCipher | None = None) -> None:
@@ -95,23 +95,23 @@ class Layout:
         self.members = self.control + b"members/"
 
     def key(self, key: str) -> bytes:
-        """Where an object is stored."""
+        """Return the etcd key for a store key."""
         return self.data + key.encode()
 
     def name(self, key: bytes) -> str | None:
-        """The object at a key of etcd; None: it is not an object's."""
+        """Return the store key for an etcd key, or None if it is not a data key."""
         return key[len(self.data) :].decode() if key.startswith(self.data) else None
 
     def member(self, name: str) -> bytes:
-        """Where a member says that it runs."""
+        """Return the etcd key that shows that a member is running."""
         return self.members + name.encode()
 
     def encrypted(self, txn: Txn) -> Txn:
-        """The transaction as it leaves this process."""
+        """Encrypt a transaction's values."""
         return txn if self.cipher is None else self.cipher.encrypt_txn(txn)
 
     def decrypted(self, key: str, value: bytes, splice: int) -> tuple[bytes, int]:
-        """A value and its splice as they came in; what cannot be decrypted stays encrypted."""
+        """Decrypt a value and its splice offset. A value that cannot be decrypted is returned unchanged."""
         if self.cipher is not None and is_encrypted(value):
             try:
                 return self.cipher.decrypt(key, value)
@@ -126,7 +126,6 @@ def end_of(prefix: bytes) -> bytes:
 
 
 def encode_value(value: bytes, header: Header) -> bytes:
-    """What is put for a value."""
     head = _encoder.encode(header)
     return b"%c%b%b%b" % (FORMAT, len(head).to_bytes(2, "big"), head, value)
 
@@ -146,7 +145,6 @@ def decode_value(data: bytes) -> tuple[Header, bytes]:
 
 
 def encode_record(record: TxnRecord) -> bytes:
-    """What is put for a transaction's record."""
     return _encoder.encode(record)
 
 
