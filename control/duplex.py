@@ -14,7 +14,7 @@ class Duplex(Protocol):
     """A stream that was opened and authorised. Close it: the agent then releases what it set up for the stream."""
 
     async def send(self, frame: StreamFrame) -> None:
-        """Give a frame to the agent, as soon as it takes it; thrown away when its side has ended."""
+        """Send a frame to the agent, with back-pressure. The frame is dropped if the agent has closed the stream."""
         ...
 
     async def receive(self) -> StreamFrame | None:
@@ -25,5 +25,5 @@ class Duplex(Protocol):
 
 
 def refusal(refused: Any) -> ApiError:
-    """The error that an agent refused with."""
+    """Convert an agent's `refused` frame to an ApiError."""
     return ApiError(refused.reason or "InternalError", refused.message, code=refused.code)

@@ -41,11 +41,11 @@ from steersman_common.limits import allow_all_open_files
 
 log = logging.getLogger("control.main")
 
-# How many new containers trigger a run of the cycle collector. With Python's 700 it took a tenth of a batch's time:
-# nearly nothing here lives in cycles. A run over this many takes under a ms.
+# Allocations that trigger the cycle collector. With Python's default of 700, collection took a tenth of a batch's time,
+# although almost nothing here forms cycles. Collecting this many objects takes less than 1 ms.
 GC_THRESHOLD = (10_000, 20, 10)
-# How long the event loop waits, after each system call, for a thread that computes (a snapshot, a long table). Python's
-# 5 ms add up to an election.
+# The GIL switch interval: how long the event loop waits after each system call while another thread computes, such as
+# for a snapshot. With Python's default of 5 ms, the waits add up to an election timeout.
 SWITCH_S = 0.001
 # While the member is busy, malloc keeps the memory of a long list for the next list. Fresh pages from the kernel would
 # cost more than all the work that is done with them.
@@ -64,7 +64,7 @@ def main() -> None:
       steer-control pki member --dir pki --ca-dir ca --name control-1 --address 10.0.0.11
       steer-control run --name control-1 --data-dir data --pki-dir pki --raft-listen 10.0.0.11:7444
     """
-    faulthandler.enable()  # gRPC and others are C: should they crash, the log says what Python was doing
+    faulthandler.enable()  # log the Python traceback if a C extension such as gRPC crashes
 
 
 def _history_size(context: click.Context, _option: click.Parameter, size: str) -> str:
@@ -449,7 +449,7 @@ def _serve(config: MemberConfig) -> int:
 
     allow_all_open_files()
     sys.setswitchinterval(SWITCH_S)
-    gc.disable()  # nothing that starting makes is garbage; `_run` turns it on
+    gc.disable()  # startup creates no garbage; `_run` enables the collector again
     for option, value in MALLOC:
         memory.configure_malloc(option, value)
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy would start a thread for each core, and we use none
@@ -506,7 +506,7 @@ async def _run(config: MemberConfig) -> int:
             with contextlib.suppress(Exception):
                 await member.stop()
         return 1
-    # What was loaded stays: the collector need not look at it again.
+    # Objects loaded at startup are permanent, so exclude them from later collections.
     gc.set_threshold(*GC_THRESHOLD)
     gc.enable()
     gc.collect()

@@ -31,7 +31,7 @@ AUTHORIZATION_KEY: Final = "authorization"  # metadata: "Bearer " and a token
 LEADER_KEY: Final = "steersman-leader"  # trailing metadata: the gRPC address of the member that leads
 # Trailing metadata is limited to 8 KiB; the message is sent three times, percent-encoded once.
 MESSAGE_LIMIT: Final = 1_000  # bytes, percent-encoded
-NAME_LIMIT: Final = 300  # likewise; an object's name has 253
+NAME_LIMIT: Final = 300  # bytes, percent-encoded; an object name has up to 253
 TRAILER_LIMIT: Final = 4_000  # bytes
 
 
@@ -143,7 +143,7 @@ def _end(task: asyncio.Task[Any], problem: ApiError) -> None:
 
 
 def cancellation_error() -> ApiError | None:
-    """The error for the current call if this member cancelled it, which also takes the cancellation back."""
+    """If this member cancelled the current call, uncancel its task and return the error for the client."""
     task = asyncio.current_task()
     if task is None or task not in _ended:
         return None
@@ -162,16 +162,16 @@ async def refuse(context: Any, error: ApiError, leader: str = "") -> NoReturn:
 
 
 def shortened(error: ApiError) -> ApiError:
-    """The error as it fits into trailing metadata."""
-    message, causes = _cut(error.message, MESSAGE_LIMIT), error.causes
+    """Shorten an error so that it fits into the trailing metadata."""
+    message, causes = _truncate(error.message, MESSAGE_LIMIT), error.causes
     while True:
         short = ApiError(
             error.reason,
             message,
             code=error.code,
-            group=_cut(error.group, NAME_LIMIT),
-            kind=_cut(error.kind, NAME_LIMIT),
-            name=_cut(error.name, NAME_LIMIT),
+            group=_truncate(error.group, NAME_LIMIT),
+            kind=_truncate(error.kind, NAME_LIMIT),
+            name=_truncate(error.name, NAME_LIMIT),
             causes=causes,
             retry_after=error.retry_after,
         )
@@ -180,7 +180,7 @@ def shortened(error: ApiError) -> ApiError:
         causes = causes[: len(causes) // 2]
 
 
-def _cut(text: str, limit: int) -> str:
+def _truncate(text: str, limit: int) -> str:
     """As much of a string as fits in `limit` bytes when it is percent-encoded, with a mark that there was more."""
     left = limit
     for index, character in enumerate(text):
@@ -197,7 +197,7 @@ def internal_error(verb: str, failure: Exception) -> ApiError:
 
 
 async def unary(verb: str, context: Any, clock: Clock, answer: Callable[[], Awaitable[Any]]) -> Any:
-    """A call with one response."""
+    """Run a unary call, convert its errors and record its metrics."""
     started = clock.monotonic()
     code = "OK"
     try:
@@ -218,9 +218,9 @@ async def unary(verb: str, context: Any, clock: Clock, answer: Callable[[], Awai
 
 @asynccontextmanager
 async def stream(verb: str, context: Any, leader: Callable[[], str] = str) -> AsyncIterator[None]:
-    """A call that reads and writes messages itself: refused and counted like any other.
+    """Wrap a streaming call, convert its errors and record its metrics.
 
-    `leader` returns where to go when this member is the wrong one.
+    `leader` returns the address to redirect to after a ServiceUnavailable error.
     """
     code = "OK"
     problem: ApiError | None = None
@@ -256,14 +256,14 @@ class StreamWriter:
 
     def __init__(self, context: Any) -> None:
         self._context = context
-        self._under_way: asyncio.Future[None] | None = None
+        self._pending_write: asyncio.Future[None] | None = None
 
     async def write(self, message: Any) -> None:
-        self._under_way = asyncio.ensure_future(self._context.write(message))
-        await asyncio.shield(self._under_way)
+        self._pending_write = asyncio.ensure_future(self._context.write(message))
+        await asyncio.shield(self._pending_write)
 
     async def drained(self) -> None:
         """Wait until nothing is being sent."""
-        if self._under_way is not None:
+        if self._pending_write is not None:
             with suppress(Exception):
-                await self._under_way
+                await self._pending_write

@@ -1,7 +1,7 @@
 """Splits long work into time slices, so that it does not delay heartbeats, Raft and health checks on the event loop.
 
-A task with much to do gives the loop back after a slice, and waits until it is resumed: one such task in each
-turn of the loop, however many there are. So a turn takes a slice and what short work there is.
+A long task yields after each slice and joins a queue. Only one queued task is resumed per turn of the event loop, so a
+turn contains one slice plus any short work, however many long tasks there are.
 """
 
 from __future__ import annotations
@@ -23,25 +23,25 @@ class TimeSlice:
 
     def __init__(self, clock: Clock | None = None) -> None:
         self._now = (clock or SystemClock()).monotonic
-        self._ends = self._now() + SLICE_S
+        self._deadline = self._now() + SLICE_S
 
     async def over(self) -> None:
         """Yield to other tasks if this slice is used up."""
-        if self._now() >= self._ends:
-            await _called_up()
-            self._ends = self._now() + SLICE_S
+        if self._now() >= self._deadline:
+            await _wait_for_turn()
+            self._deadline = self._now() + SLICE_S
 
 
-async def _called_up() -> None:
+async def _wait_for_turn() -> None:
     loop = asyncio.get_running_loop()
     queue = _waiting.setdefault(loop, deque())
     queue.append(loop.create_future())
     if len(queue) == 1:
-        loop.call_soon(_call_up, loop, queue)
+        loop.call_soon(_resume_next, loop, queue)
     await queue[-1]
 
 
-def _call_up(loop: asyncio.AbstractEventLoop, queue: deque[asyncio.Future[None]]) -> None:
+def _resume_next(loop: asyncio.AbstractEventLoop, queue: deque[asyncio.Future[None]]) -> None:
     """Resume the next task, and run again in the next turn while others wait."""
     while queue:
         waiter = queue.popleft()
@@ -49,4 +49,4 @@ def _call_up(loop: asyncio.AbstractEventLoop, queue: deque[asyncio.Future[None]]
             waiter.set_result(None)
             break
     if queue:
-        loop.call_soon(_call_up, loop, queue)
+        loop.call_soon(_resume_next, loop, queue)

@@ -46,7 +46,7 @@ class EphemeralVolumeSource(View, frozen=True):
 
 
 class Volume(View, frozen=True):
-    """A volume of a pod, if it is a claim's."""
+    """A pod's volume. Only sources that use a PersistentVolumeClaim are decoded."""
 
     name: str = ""
     persistent_volume_claim: ClaimVolumeSource | None = None
@@ -71,7 +71,7 @@ class PodSpec(View, frozen=True):
     scheduling_gates: tuple[dict[str, str], ...] = ()
     readiness_gates: tuple[PodReadinessGate, ...] = ()
     volumes: tuple[Volume, ...] = ()
-    resources: ResourceRequirements = field(default_factory=ResourceRequirements)  # of the pod as one (KEP-2837)
+    resources: ResourceRequirements = field(default_factory=ResourceRequirements)  # pod-level resources (KEP-2837)
 
 
 class Terminated(View, frozen=True):
@@ -104,7 +104,8 @@ class PodStatus(View, frozen=True):
     resources: ResourceRequirements | None = None  # applied to the pod as a whole, with its overhead
 
 
-NODE_NOT_READY = "NodeNotReady"  # why pods of a silent node are not ready, as the node life cycle writes it
+# the Ready reason that the node lifecycle controller sets on pods of an unreachable node
+NODE_NOT_READY = "NodeNotReady"
 
 
 class Pod(core.Pod, frozen=True):
@@ -158,7 +159,7 @@ def _share(fresh: View, other: View, fields: tuple[str, ...]) -> None:
             force_setattr(fresh, name, value)
 
 
-# Of what makes pods from templates: the SDK's views, with the template undecoded.
+# Workloads: the SDK's views, with the pod template left undecoded.
 
 
 class ReplicaSetSpec(apps.ReplicaSetSpec, frozen=True):

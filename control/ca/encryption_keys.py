@@ -39,7 +39,7 @@ def new_key() -> EncryptionKey:
 
 
 def encode(keys: Sequence[EncryptionKey]) -> bytes:
-    """The file's content."""
+    """Return the content of the key file."""
     entries = [_Entry(key.id, base64.b64encode(key.secret).decode()) for key in keys]
     return msgspec.json.format(msgspec.json.encode(_File(entries)), indent=2) + b"\n"
 

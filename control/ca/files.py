@@ -4,14 +4,14 @@
     ca-rotation.key          the keys of the old and the new CA, while the CA is being rotated (see `rotation`)
     member.crt member.key    of a control-plane member; member.crt is followed by the CA's certificate, so that the chain
                              that TLS presents shows a joining node the CA whose hash it was given
-    encryption-keys.json     what secrets are encrypted with in the data folder; every member holds the same
-    service-account-keys.pem what service-account tokens are signed with, once that was rotated (see `service_account_keys`)
+    encryption-keys.json     the keys for encryption at rest; identical on all members
+    service-account-keys.pem the token signing keys, after their first rotation (see `service_account_keys`)
     join-node.json join-member.json   the settings that `steer cluster join` gets for a new host; the installer writes them
     membership.json          shows that this member belongs to a cluster (see `control.member.record`)
     NAME.crt NAME.key        of a user
 
-Files are never overwritten by commands (except by rotations): a lost key cannot be
-made again. Renewal keeps the key and replaces the certificate's file whole, so that a crash leaves a usable pair.
+Only rotations overwrite keys, because a lost key cannot be recreated. Renewal keeps the key and replaces the certificate
+atomically, so that a crash leaves a usable pair.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from steersman.clock import Clock
 
 @dataclass(frozen=True, slots=True)
 class PkiFolder:
-    """The paths in one folder."""
+    """The paths of the files in a PKI directory."""
 
     path: Path
 
@@ -66,7 +66,7 @@ class PkiFolder:
         return self.path / ("join-member.json" if control else "join-node.json")
 
     def keys(self) -> list[EncryptionKey]:
-        """What secrets are encrypted with. Raises CertificateError."""
+        """Load the encryption keys. Raises CertificateError."""
         return encryption_keys.decode(self.read(self.encryption_keys), str(self.encryption_keys))
 
     def shared_files(self) -> dict[str, bytes]:
@@ -91,7 +91,7 @@ class PkiFolder:
 
 
 def create_ca(folder: Path, clock: Clock) -> CertificateAuthority:
-    """Make a CA and the cluster's first encryption key, and write them. Raises CertificateError when there is one."""
+    """Create a CA and the cluster's first encryption key. Raises CertificateError if a CA already exists."""
     files = PkiFolder(folder)
     authority, pair = CertificateAuthority.create(clock)
     contents = {files.ca_certificate: pair.certificate, files.ca_key: pair.key}
@@ -131,7 +131,7 @@ def renew_member(files: PkiFolder, name: str, addresses: Sequence[str], clock: C
 
 
 def replace_member(files: PkiFolder, name: str, addresses: Sequence[str], clock: Clock) -> None:
-    """Give a member a new key and certificate. After a crash in between, the old certificate shows that this is still due."""
+    """Replace a member's key, then its certificate. After a crash in between, the old certificate triggers a retry."""
     authority = files.authority(clock)
     pair = authority.issue_member(name, addresses)
     replace(files.key, pair.key)
@@ -154,9 +154,9 @@ def renew_user(certificate: Path, ca_folder: Path, clock: Clock) -> bytes:
 
 def write_new(contents: dict[Path, bytes]) -> None:
     """Write files that must not exist yet, all or none, readable only by the owner. Raises CertificateError."""
-    present = [str(path) for path in contents if path.exists()]
-    if present:
-        raise CertificateError(f"refusing to overwrite {', '.join(present)}: choose another directory")
+    existing = [str(path) for path in contents if path.exists()]
+    if existing:
+        raise CertificateError(f"refusing to overwrite {', '.join(existing)}: choose another directory")
     written: list[Path] = []
     try:
         for path, content in contents.items():
@@ -210,7 +210,7 @@ def change_account_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = 
 
 
 def replace(path: Path, content: bytes, like: os.stat_result | None = None) -> None:
-    """Replace a file whole: a reader sees the old content or the new. It gets the owner and mode of `like`.
+    """Replace a file atomically. The new file gets the owner and mode of `like`.
 
     Without `like`, only the owner can read it. A file that root writes belongs to the owner of the CA's key beside it,
     so that an unprivileged member can still read its keys after `sudo steer-control pki`.

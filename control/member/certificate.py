@@ -32,7 +32,7 @@ class ServingCertificate:
         self._pki = pki
         self._name = name
         self._clock = clock
-        self._ends = Gauge(
+        self._expiry = Gauge(
             "steersman_certificate_expiration_seconds",
             "Expiry time of this member's certificate and of the cluster CA, in seconds since the Unix epoch",
             ["certificate"],
@@ -43,14 +43,14 @@ class ServingCertificate:
         """Renew it in time, until cancelled; `renewed` makes servers present the new one at the next handshake."""
         pki = self._pki
         while True:
-            present = pki.read(pki.certificate)
-            if is_past_half(present, self._clock):
-                renew_member(pki, self._name, server_names(present), self._clock)
+            pem = pki.read(pki.certificate)
+            if is_past_half(pem, self._clock):
+                renew_member(pki, self._name, server_names(pem), self._clock)
                 renewed()
                 log.info("renewed the certificate of member %s", self._name)
-            for whose, path in (("member", pki.certificate), ("ca", pki.ca_certificate)):
-                ends = load_certificate(pki.read(path), str(path)).not_valid_after_utc
-                self._ends.labels(whose).set(ends.timestamp())
+            for label, path in (("member", pki.certificate), ("ca", pki.ca_certificate)):
+                expiry = load_certificate(pki.read(path), str(path)).not_valid_after_utc
+                self._expiry.labels(label).set(expiry.timestamp())
             await asyncio.sleep(LOOK_EVERY_S)
 
 

@@ -1,12 +1,11 @@
 """A wall clock that does not jump when the machine's does.
 
-Members write times into the log, let tokens and history expire by them, and sign certificates with them. A clock that
-is set wrong for a minute (a hypervisor, a bad time server, a typo) would do harm that setting it right cannot undo:
-history forgotten, tokens removed. So a jump is not followed at once: this clock goes on at the pace of the machine's
-uptime, says so, and takes up what the machine's clock shows only when that has been stable for `ACCEPT_JUMP_AFTER_S`. A wrong
-setting that is corrected before then has no effect.
+Members use the time for log entries, for certificates, and to expire tokens and history. A clock that is wrong for only
+a minute (a hypervisor, a bad time server, a typo) would compact history and delete tokens for good. After a jump, this
+clock therefore logs a warning and continues at the pace of the machine's uptime. It accepts the new time only after it
+has been stable for `ACCEPT_JUMP_AFTER_S`. A mistake that is corrected before then has no effect.
 
-Slow corrections are followed all the time, and so is a machine that slept: its uptime counts the sleep.
+Gradual corrections are always followed. So is a resume from suspend, because the uptime includes the suspended time.
 
 Not detected: a clock that was wrong already when the process started. The log's times never run backwards
 (`control/store/mvcc.py`).
@@ -24,10 +23,10 @@ from steersman.clock import Clock
 
 log = logging.getLogger("control.clock")
 
-STEP_S: Final = 2.0  # what time daemons correct by steps now and then, and does no harm
+STEP_S: Final = 2.0  # a harmless step, such as time daemons occasionally make
 DRIFT: Final = 0.001  # seconds a second: twice the fastest that kernels slew a clock
-CHECK_INTERVAL_S: Final = 0.05  # between looks at the machine's clock: hundreds of writes are given a time in it
-# long enough to set a clock right again; certificates and tokens forgive five minutes
+CHECK_INTERVAL_S: Final = 0.05  # between reads of the system clock; hundreds of writes share one read
+# Long enough to correct a mistake. Certificates and tokens tolerate a skew of five minutes.
 ACCEPT_JUMP_AFTER_S: Final = 300.0
 
 
@@ -44,52 +43,53 @@ class SteadyClock:
 
     def __init__(self, source: Source) -> None:
         self._source = source
-        self.monotonic = source.monotonic  # the machine's: asked a dozen times for each write
-        self._offset, self._looked = self._look()
-        self._other: tuple[float, float] | None = None  # where the machine's clock jumped, and when
+        self.monotonic = source.monotonic  # bound directly, because it is called a dozen times per write
+        self._offset, self._checked_at = self._read_source()
+        # the offset and the uptime of a jump that is not accepted yet
+        self._pending_jump: tuple[float, float] | None = None
         self.ahead = 0.0  # how far the machine's clock is ahead of this one while it is not followed
 
     def show(self, registry: CollectorRegistry) -> None:
         """Expose its metrics."""
-        name, words = (
+        name, description = (
             "steersman_clock_jump_seconds",
             "Size of a system clock jump that has not been accepted yet, in seconds.",
         )
-        Gauge(name, words, registry=registry).set_function(lambda: self.ahead)
+        Gauge(name, description, registry=registry).set_function(lambda: self.ahead)
 
     def now(self) -> dt.datetime:
         """The time, UTC."""
         uptime = self._source.uptime()
-        if uptime - self._looked >= CHECK_INTERVAL_S or self._other is not None:
-            self._compare()
+        if uptime - self._checked_at >= CHECK_INTERVAL_S or self._pending_jump is not None:
+            self._check_for_jump()
         return dt.datetime.fromtimestamp(self._offset + uptime, dt.UTC)
 
-    def _compare(self) -> None:
+    def _check_for_jump(self) -> None:
         """See whether the machine's clock has jumped, and follow it as far as it is to be trusted."""
-        offset, uptime = self._look()
+        offset, uptime = self._read_source()
         ahead = offset - self._offset
-        if abs(ahead) <= STEP_S + DRIFT * (uptime - self._looked):
-            if self._other is None:
-                self._offset, self._looked = offset, uptime
+        if abs(ahead) <= STEP_S + DRIFT * (uptime - self._checked_at):
+            if self._pending_jump is None:
+                self._offset, self._checked_at = offset, uptime
             else:
                 self._follow(offset, uptime)
-        elif self._other is None or abs(offset - self._other[0]) > STEP_S:
+        elif self._pending_jump is None or abs(offset - self._pending_jump[0]) > STEP_S:
             log.warning(
                 "the system clock jumped by %+.1f s: the new time is ignored until it has been stable for %g s",
                 ahead,
                 ACCEPT_JUMP_AFTER_S,
             )
-            self._other, self.ahead = (offset, uptime), ahead
-        elif uptime - self._other[1] >= ACCEPT_JUMP_AFTER_S:
+            self._pending_jump, self.ahead = (offset, uptime), ahead
+        elif uptime - self._pending_jump[1] >= ACCEPT_JUMP_AFTER_S:
             log.warning("accepting a clock jump of %+.1f s: the new time has been stable", ahead)
             self._follow(offset, uptime)
 
     def _follow(self, offset: float, uptime: float) -> None:
-        if self._other is not None and self.ahead:
+        if self._pending_jump is not None and self.ahead:
             log.info("the system clock is back at the expected time")
-        self._offset, self._looked, self._other, self.ahead = offset, uptime, None, 0.0
+        self._offset, self._checked_at, self._pending_jump, self.ahead = offset, uptime, None, 0.0
 
-    def _look(self) -> tuple[float, float]:
+    def _read_source(self) -> tuple[float, float]:
         """The wall clock minus the uptime, and the uptime."""
         uptime = self._source.uptime()
         return self._source.now().timestamp() - uptime, uptime

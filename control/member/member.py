@@ -1,12 +1,12 @@
 """One member of the control plane: its parts, and the order in which they start and stop.
 
-Start: the store reads its disk, the ports open, calls are answered. What only the leader does (node sessions,
-controllers, scheduler) starts when this member gains leadership and is cancelled when it loses it; each part is
-supervised: one that fails is logged and started again after a pause, and never takes the others with it.
+Start: the store loads its data, then the ports open. Leader tasks (node sessions, controllers, scheduler) start when
+this member gains leadership, and are cancelled when it loses it. Each task is supervised: a failure is logged, and the
+task restarts after a pause without affecting the others.
 
-Stop: health checks fail, so that load balancers stop sending traffic; the leader's parts end; leadership is handed
-over; calls under way get a moment; then everything closes. `kill -9` loses nothing either: what was acknowledged is in
-the log of a majority.
+Stop: health checks fail first, so that load balancers stop sending traffic. Then the leader tasks end, leadership is
+transferred, and calls in flight get a short grace period. `kill -9` loses nothing either, because every acknowledged
+write is in the logs of a majority.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ from steersman.version import KUBERNETES_VERSION, VERSION
 log = logging.getLogger("control.member")
 
 STATE_PATH: Final = "/metrics/state"  # what kube-state-metrics would export
-TARGETS_PATH: Final = "/metrics/targets"  # below it, by role, what Prometheus' discovery in Kubernetes would find
+TARGETS_PATH: Final = "/metrics/targets"  # scrape targets by role, as in Prometheus' Kubernetes service discovery
 STOP_GRACE_S: Final = 1.0  # for calls under way when the member stops; watches are ended by the store
 ANNOUNCE_EVERY_S: Final = 30.0  # how often a member makes sure that its addresses are known
 
@@ -144,7 +144,7 @@ class Member:
         ClusterMetrics(self.registry, self.store.raft.status)
         self.leadership = Leadership(config.name)
         network = ClusterNetwork(config.cluster_cidr, config.service_cidr, config.node_cidr_mask)
-        tolerations = admission.Config(
+        admission_config = admission.Config(
             not_ready_seconds=config.not_ready_toleration_s,
             unreachable_seconds=config.unreachable_toleration_s,
             service_accounts=True,
@@ -157,7 +157,7 @@ class Member:
             clock,
             entropy,
             registry=REGISTRY.copy(),
-            admission=tolerations,
+            admission=admission_config,
             network=network,
             root_ca=self._authority.certificate_pem.decode(),
         )
@@ -184,7 +184,7 @@ class Member:
         self._encryption = EncryptionHandlers(self.context, self.store.raft)
         self._snapshots = SnapshotHandlers(self.context, self.store.raft, clock, version=VERSION, pki=self._pki)
         settings = Settings(
-            tolerations, network, self.context.root_ca, config.node_lease_s, config.load_balancer_addresses
+            admission_config, network, self.context.root_ca, config.node_lease_s, config.load_balancer_addresses
         )
         self._simulations = self.handlers.simulations = Simulations(self.context, settings)
         self._reports = Reports(self.context, settings, version=VERSION)
@@ -195,8 +195,8 @@ class Member:
         backups.export_last_backup(self.store, self.registry)
         self._backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)
         self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy, lossless=False)
-        shown = self._pki.certificate, self._pki.key
-        self._webhooks = WebhookClient(self.context, self._dial_pod, shown)
+        client_certificate = self._pki.certificate, self._pki.key
+        self._webhooks = WebhookClient(self.context, self._dial_pod, client_certificate)
         self._aggregation = Aggregation(self.context, self._webhooks)
         self._images = ImageRegistry(
             Contents(config.data_dir / "images", config.image_storage, clock, entropy),
@@ -293,7 +293,7 @@ class Member:
     # --- life cycle ---
 
     async def start(self) -> None:
-        """Open the ports, read the disk, take part.
+        """Load the store, open the ports and start the background tasks.
 
         Raises:
             ListenError: a port cannot be opened.
@@ -409,10 +409,12 @@ class Member:
 
     async def _announce(self) -> None:
         """Make sure that this member's addresses are in the store."""
-        mine = self._addresses()
-        request = cluster_pb2.AnnounceRequest(name=self.config.name, grpc_address=mine.grpc, rest_address=mine.rest)
+        addresses = self._addresses()
+        request = cluster_pb2.AnnounceRequest(
+            name=self.config.name, grpc_address=addresses.grpc, rest_address=addresses.rest
+        )
         while True:
-            if self.members.announced.get(self.config.name) != mine:
+            if self.members.announced.get(self.config.name) != addresses:
                 await self._link.call(
                     "Cluster", "Announce", request, self.caller, self._cluster.announce, ANNOUNCE_EVERY_S
                 )
@@ -465,15 +467,15 @@ class Member:
         return await self.sessions.connect(StreamFrame(dial=start))
 
     async def _state_page(self) -> tuple[str, bytes]:
-        """The objects' state as series, as this member has them."""
+        """Return the object state metrics, from this member's copy of the store."""
         return STATE_TYPE, await self._state.page()
 
     async def _targets_page(self, role: str) -> tuple[str, bytes]:
-        """What there is to scrape, as this member has it."""
+        """Return the scrape targets of a role, from this member's copy of the store."""
         return TARGETS_TYPE, await self._targets.page(role)
 
     async def _ask_usage(self, request: pb.ListRequest, caller: Caller) -> pb.ListResponse:
-        """What the leader knows of usage."""
+        """List resource usage metrics from the leader."""
         answer: pb.ListResponse = await self._link.call(
             "Objects", "List", request, caller, self.handlers.list, resource.TIMEOUT_S
         )
@@ -514,7 +516,7 @@ class Member:
         return grpc.ssl_channel_credentials(pki.read(pki.ca_certificate), pki.read(pki.key), pki.read(pki.certificate))
 
     def _stored(self, kind: str) -> Sequence[KeyValue]:
-        """The objects of a built-in kind as this member has them; none of a kind that no key here decrypts."""
+        """Return the stored objects of a built-in kind, or nothing if they cannot be decrypted."""
         try:
             return self.store.present(self.context.registry.find(kind=kind).prefix).kvs
         except DecryptionError:

@@ -1,6 +1,6 @@
 """Loads what a member needs before it starts: its certificate, the encryption keys and the configuration files.
 
-Mistakes in them end the start with one sentence, before a port is open.
+An invalid file stops the member with a short error message, before any port is open.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def pod_security(config: MemberConfig) -> PodSecurityConfig:
 
 
 def auditor(config: MemberConfig, clock: Clock, entropy: Entropy) -> Auditor | None:
-    """The audit log, where one is asked for. Raises ConfigError."""
+    """Open the audit log if it is enabled. Raises ConfigError."""
     profile = config.profile
     if not (config.audit_log_path or profile.audit_log):
         return None
