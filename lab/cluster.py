@@ -43,7 +43,7 @@ CONNECT_TIMEOUT_S: Final = 20.0
 
 
 def check_root() -> None:
-    """Check that this user may manage labs. Raises LabError when this user cannot touch what labs are made of."""
+    """Raise LabError unless this process runs as root."""
     if os.geteuid() != 0:
         command = sudo_steer(*sys.argv[1:])
         raise LabError(f"a lab uses network namespaces and containers, so this needs root: {command}")
@@ -132,7 +132,7 @@ def stopped_message(name: str) -> str:
 
 
 def secrets(topology: Topology) -> dict[str, str]:
-    """What nodes join with: `join_token` and `ca_hash`."""
+    """Return the credentials for joining nodes: `join_token` and `ca_hash`."""
     stored: dict[str, str] = json.loads((topology.directory / "secrets.json").read_text())
     return stored | {"ca_hash": pki.ca_hash(topology)}
 
@@ -143,14 +143,16 @@ def save(topology: Topology) -> None:
     ports = {f"127.0.0.1:{topology.grpc_port}": GRPC_PORT, f"127.0.0.1:{topology.rest_port}": REST_PORT}
     if topology.monitoring:
         ports[f"{SWITCH_ADDRESS}:{REST_PORT}"] = REST_PORT
-    routes = {at: [f"{control.address}:{port}" for control in topology.controls] for at, port in ports.items()}
+    routes = {
+        address: [f"{control.address}:{port}" for control in topology.controls] for address, port in ports.items()
+    }
     if topology.monitoring:
         routes[f"127.0.0.1:{topology.prometheus_port}"] = [f"{topology.monitoring.address}:{PROMETHEUS_PORT}"]
     balancer.write_routes(topology.routes_file, routes)
 
 
 def access(topology: Topology) -> configuration.ClusterConfig:
-    """How a lab's administrator reaches it."""
+    """Return the connection settings of the lab's administrator."""
     directory = topology.directory / "pki"
     return configuration.ClusterConfig(
         name=topology.name,
@@ -205,7 +207,7 @@ def down(name: str, progress: Progress) -> bool:
 
 
 def _unmount_below(directory: Path) -> None:
-    """Mounts live in the hosts' own namespaces and went with them; this is for what a crash may have left here."""
+    """Unmount anything that a crash left below the directory. Normally, mounts vanish with the hosts' namespaces."""
     mounted = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
     for target in sorted((path for path in mounted if path.startswith(f"{directory}/")), reverse=True):
         subprocess.run(["umount", "--lazy", target], capture_output=True, check=False)
@@ -218,7 +220,7 @@ def _detach_below(directory: Path) -> None:
 
 
 async def status(topology: Topology) -> dict[str, Any]:
-    """Hosts and members as they are, for people and for `-o json`."""
+    """Return the status of the lab and its hosts, as a JSON document."""
     document: dict[str, Any] = {
         "name": topology.name,
         "state": "running" if is_running(topology) else "stopped",

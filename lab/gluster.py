@@ -33,5 +33,5 @@ def install(progress: Callable[[str], None]) -> None:
     if not debian.can_install():
         raise LabError(f"shared storage requires the Debian packages {' and '.join(packages)}")
     progress(f"installing the Debian packages {' and '.join(packages)} for shared storage (first use only)")
-    if why := debian.install(*packages):
-        raise LabError(f"cannot install {' and '.join(packages)}: {why}")
+    if error := debian.install(*packages):
+        raise LabError(f"cannot install {' and '.join(packages)}: {error}")

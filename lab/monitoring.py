@@ -1,8 +1,8 @@
 """A lab's monitoring host: runs Debian's Prometheus, which discovers its targets through the control plane.
 
-What it scrapes, its rules and the queries of the autoscaler are the files of `monitoring/prometheus`, which a cluster
-of machines gets, too. The host reaches the members by way of the balancer, under the name `kubernetes`, and shows a
-certificate of its own. Grafana runs in a pod, and reads Prometheus through `prometheus_gateway`.
+The scrape configuration, rules and autoscaler queries come from `monitoring/prometheus`, as on installed clusters. The
+host reaches the members through the balancer, under the name `kubernetes`, with its own client certificate. Grafana runs
+in a pod, and reads Prometheus through `prometheus_gateway`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from steersman.errors import ApiError
 SOURCE: Final = configuration.DIRECTORY
 HOME: Final = "/etc/steersman/prometheus"
 METRICS: Final = "/etc/steersman/autoscaler.yaml"  # on control hosts
-SCRAPE_INTERVAL: Final = "5s"  # something to see at once; machines are asked less often
+SCRAPE_INTERVAL: Final = "5s"  # shorter than on installed clusters, so that graphs appear quickly
 SERVER: Final = (
     "prometheus",
     f"--config.file={HOME}/prometheus.yml",
@@ -45,7 +45,7 @@ POLL_S: Final = 0.05
 
 
 def make_pki(topology: Topology, host: Host) -> None:
-    """The certificate by which Prometheus is known: of the user `prometheus`, in the group `system:monitoring`."""
+    """Issue the client certificate of the user `prometheus`, in the group `system:monitoring`."""
     folder = topology.host_directory(host) / "etc" / "prometheus" / "pki"
     authority = topology.directory / "pki"
     files.create_user(folder, authority, "prometheus", GROUPS, SystemClock())
@@ -53,7 +53,7 @@ def make_pki(topology: Topology, host: Host) -> None:
 
 
 def configure(etc: Path) -> None:
-    """Write what Prometheus reads into the host's directory."""
+    """Write the Prometheus configuration to the host's directory."""
     folder = etc / "prometheus"
     (folder / "prometheus.yml").write_text(configuration.render(SCRAPE_INTERVAL, _major_version()))
     if not (folder / GATEWAY_FILE).exists():

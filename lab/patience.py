@@ -6,12 +6,12 @@ import functools
 
 from steersman.clock import SystemClock
 
-MAX_GAUGE_S: float = 5.0  # a gauge beyond it says that the machine stood still for a moment
+MAX_GAUGE_S: float = 5.0  # a higher measurement only means that the machine stalled briefly
 
 
 @functools.cache
 def noise_gauge() -> float:
-    """Seconds for five million additions, from a tenth of them: 0.1 on a fast machine, 1.7 on a slow one."""
+    """Estimate the seconds for five million additions: 0.1 on a fast machine, 1.7 on a slow one."""
     clock = SystemClock()
     begin = clock.monotonic()
     total = 0
@@ -21,5 +21,5 @@ def noise_gauge() -> float:
 
 
 def patience(usual_s: float) -> float:
-    """The timeout in seconds for something that on a fast machine never takes half of `usual_s`."""
+    """Scale a timeout to this machine's speed. `usual_s` should be at least twice the time on a fast machine."""
     return round(usual_s * max(1.0, 0.5 + min(noise_gauge(), MAX_GAUGE_S)))

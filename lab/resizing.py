@@ -1,8 +1,7 @@
 """Adds hosts to a running lab, and removes them.
 
-One that is added takes on its role in the steps that an operator would take: a member is added, started with
-`--join` and promoted; one that is removed leaves the cluster before its power is cut. Every step may be repeated after
-a failure.
+The steps are those that an operator would take. A new member is added, started with `--join` and promoted. A removed
+member leaves the cluster before it is powered off. Every step can be repeated after a failure.
 """
 
 from __future__ import annotations
@@ -25,10 +24,10 @@ CATCH_UP_S = 0.2  # between checks of a member that is catching up
 async def add_host(topology: Topology, role: str, progress: Progress, *, timeout: float | None = None) -> Host:
     """Add a host to a lab that is up: a node that gets Ready, or a member of the control plane that votes.
 
-    What was made stays when something fails; `remove_host` clears it up.
+    After a failure, the partly created host remains. `remove_host` removes it.
 
     Raises:
-        LabError: there is no room, or it was not ready in time.
+        LabError: the lab has the maximum number of hosts, or the host was not ready in time.
     """
     cluster.check_root()
     topology, host = topology.with_another(role)
@@ -85,11 +84,11 @@ async def _add_member(topology: Topology, host: Host, client: AsyncClient, progr
             if error.reason not in ("BadRequest", "ServiceUnavailable", "Timeout"):
                 raise
         await asyncio.sleep(CATCH_UP_S)
-    await _serves(host, client)
+    await _wait_until_announced(host, client)
 
 
-async def _serves(host: Host, client: AsyncClient) -> None:
-    """Wait until the others know where a new member answers."""
+async def _wait_until_announced(host: Host, client: AsyncClient) -> None:
+    """Wait until a new member is reachable and has announced its gRPC address."""
     while True:
         status = await client.cluster_status()
         if any(m.name == host.name and m.reachable and m.grpc_address for m in status.members):
@@ -156,7 +155,7 @@ async def _remove_member(host: Host, client: AsyncClient) -> None:
 
 
 async def delete_node(name: str, client: AsyncClient) -> None:
-    """Take a node's object away; one that is gone already is no error."""
+    """Delete a Node object if it exists."""
     try:
         await client.delete("nodes", name)
     except ApiError as error:

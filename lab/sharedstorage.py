@@ -1,6 +1,6 @@
 """Storage that all nodes share: a host with GlusterFS, mounted by every node, and the StorageClass `shared`.
 
-A lab's kernel has no client for NFS, which clusters of machines use for this; GlusterFS brings its own.
+Installed clusters use NFS for this. A lab cannot rely on the kernel's NFS client, and GlusterFS has its own client.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ POLL_S: Final = 0.1
 async def ready(topology: Topology, client: AsyncClient) -> None:
     """Create the volume that nodes share unless it exists, and wait until all have it. Raises LabError."""
     assert topology.storage is not None
-    await _volume(topology, topology.storage)
+    await _ensure_volume(topology, topology.storage)
     while not all(_is_mounted(topology, host) for host in topology.workers):
         await asyncio.sleep(POLL_S)
     try:
@@ -34,20 +34,20 @@ async def ready(topology: Topology, client: AsyncClient) -> None:
             raise
 
 
-async def _volume(topology: Topology, host: Host) -> None:
+async def _ensure_volume(topology: Topology, host: Host) -> None:
     while _gluster(topology, host, "volume", "list").returncode != 0:
         await asyncio.sleep(POLL_S)
-    for words in (("create", VOLUME, f"{host.address}:{BRICK}", "force"), ("start", VOLUME)):
-        done = _gluster(topology, host, "volume", *words)
-        if done.returncode and "already" not in done.stderr + done.stdout:  # a resumed lab has it
-            raise LabError(f"cannot create the shared volume: {(done.stderr or done.stdout).strip()}")
+    for arguments in (("create", VOLUME, f"{host.address}:{BRICK}", "force"), ("start", VOLUME)):
+        result = _gluster(topology, host, "volume", *arguments)
+        if result.returncode and "already" not in result.stderr + result.stdout:  # a resumed lab has it
+            raise LabError(f"cannot create the shared volume: {(result.stderr or result.stdout).strip()}")
 
 
-def _gluster(topology: Topology, host: Host, *words: str) -> subprocess.CompletedProcess[str]:
-    command = hosts.enter_argv(topology, host, ["gluster", "--mode=script", *words])
+def _gluster(topology: Topology, host: Host, *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = hosts.enter_argv(topology, host, ["gluster", "--mode=script", *arguments])
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
 def _is_mounted(topology: Topology, host: Host) -> bool:
-    first = hosts.first_process(topology, host)
-    return bool(first) and f" {SHARED_PATH} " in Path(f"/proc/{first}/mountinfo").read_text()
+    init_pid = hosts.first_process(topology, host)
+    return bool(init_pid) and f" {SHARED_PATH} " in Path(f"/proc/{init_pid}/mountinfo").read_text()

@@ -10,14 +10,14 @@ cgroup of its own; they meet on one Ethernet segment, a bridge in a namespace th
     172.29.0.11  control-1, control-2, …
     172.29.0.101 node-1, node-2, …
 
-Hosts may come and go while the lab is up (`with_another`, `without`); the number of one that went is not used again
-while there are others.
+Hosts can be added and removed while the lab runs (`with_another`, `without`). A removed host's number is reused only
+after all other numbers have been used.
 
 The machine's own namespace has no route to the lab: the balancer listens on 127.0.0.1 and dials from inside the switch.
 An online lab reaches the outside through `lab.uplink`. An offline lab has no route out.
 
-What Services publish is reached on this machine at loopback addresses of the lab's own, 127.1.0.x for a lab whose gRPC
-port is the usual one: node ports at 127.1.0.1, load balancers above it.
+Each lab publishes Services on its own range of loopback addresses. With the default gRPC port, node ports are at
+127.1.0.1 and load balancers use the rest of 127.1.0.x.
 """
 
 from __future__ import annotations
@@ -84,8 +84,8 @@ class Topology:
     control_flags: tuple[str, ...] = field(default=())
     node_flags: tuple[str, ...] = field(default=())
     store: str = "embedded"  # where the control plane keeps its state: embedded, or etcd on the control hosts
-    added: tuple[str, ...] = ()  # hosts that came after the lab was raised
-    removed: tuple[str, ...] = ()  # hosts that were there and are not any more
+    added: tuple[str, ...] = ()  # hosts added after the lab was created
+    removed: tuple[str, ...] = ()  # hosts that were removed
     prometheus_port: int = 0  # 0: nothing is monitored
     shared_storage: bool = False
     offline: bool = True  # also for a lab.json that was written before labs had an uplink
@@ -123,7 +123,7 @@ class Topology:
 
     @property
     def routes_file(self) -> Path:
-        """What the balancer listens on, and where it leads."""
+        """The file with the balancer's listen addresses and backends."""
         return self.directory / "balancer.json"
 
     @property
@@ -149,7 +149,7 @@ class Topology:
 
     @property
     def balancer_addresses(self) -> str:
-        """What Services of type LoadBalancer get, as `--load-balancer-addresses` has it; localhost on request."""
+        """The pool for `--load-balancer-addresses`. Localhost is assigned only on request."""
         return f"{self._loopback[2]}-{self._loopback[254]},{LOCALHOST}"
 
     def is_balancer(self, address: str) -> bool:
@@ -186,7 +186,7 @@ class Topology:
 
     @property
     def founders(self) -> tuple[Host, ...]:
-        """The control hosts that the lab was raised with: the first members of the cluster."""
+        """The control hosts that the lab was created with."""
         return tuple(_host("control", number) for number in range(1, self.control + 1))
 
     @property
@@ -197,21 +197,21 @@ class Topology:
     def workers(self) -> tuple[Host, ...]:
         return tuple(_host("node", number) for number in self._numbers("node", self.nodes))
 
-    def _numbers(self, role: str, at_first: int) -> list[int]:
-        known = {_number(name) for name in self.added if _role(name) == role}
-        gone = {_number(name) for name in self.removed if _role(name) == role}
-        return sorted({*range(1, at_first + 1), *known} - gone)
+    def _numbers(self, role: str, initial_count: int) -> list[int]:
+        added = {_number(name) for name in self.added if _role(name) == role}
+        removed = {_number(name) for name in self.removed if _role(name) == role}
+        return sorted({*range(1, initial_count + 1), *added} - removed)
 
     def with_another(self, role: str) -> tuple[Topology, Host]:
         """The lab with one more control or node host, and that host. Raises LabError when there is no room."""
-        at_first, limit = (self.control, MAX_CONTROL) if role == "control" else (self.nodes, MAX_NODES)
-        used = {*range(1, at_first + 1), *(_number(name) for name in self.added if _role(name) == role)}
-        present = set(self._numbers(role, at_first))
-        fresh = [number for number in range(1, limit + 1) if number not in used]
-        again = [number for number in range(1, limit + 1) if number not in present]
-        if not again:
+        initial_count, limit = (self.control, MAX_CONTROL) if role == "control" else (self.nodes, MAX_NODES)
+        used = {*range(1, initial_count + 1), *(_number(name) for name in self.added if _role(name) == role)}
+        current = set(self._numbers(role, initial_count))
+        never_used = [number for number in range(1, limit + 1) if number not in used]
+        free = [number for number in range(1, limit + 1) if number not in current]
+        if not free:
             raise LabError(f"the lab {self.name!r} already has the maximum of {limit} {role} hosts")
-        host = _host(role, (fresh or again)[0])
+        host = _host(role, (never_used or free)[0])
         removed = tuple(name for name in self.removed if name != host.name)
         return replace(self, added=(*dict.fromkeys((*self.added, host.name)),), removed=removed), host
 

@@ -1,7 +1,7 @@
 """`steer drill`: injects a fault for a limited time, and checks that the cluster keeps its promises.
 
-command ─► run ─► drills: what goes wrong, on which hosts ─► hosts (a lab's), machines (by SSH)
-             ├─► applications: what runs meanwhile
-             ├─► requests, watchers: what became of it
-             └─► verdict: which promises were kept
+command ─► run ─► drills: the faults and their targets ─► hosts (in a lab), machines (over SSH)
+             ├─► applications: the test workloads
+             ├─► requests, watchers: measurements during the fault
+             └─► verdict: the results
 """

@@ -26,22 +26,21 @@ def deployment(name: str, replicas: int, script: str = "", **spec: Any) -> Docum
         "apiVersion": "apps/v1",
         "kind": "Deployment",
         "metadata": {"name": name},
-        "spec": {"replicas": replicas, **_selected(name, script, spec)},
+        "spec": {"replicas": replicas, **_selector_and_template(name, script, spec)},
     }
 
 
 def stateful_set(name: str, replicas: int, script: str = "", **spec: Any) -> Document:
-    """The same as a StatefulSet, whose pods never run twice."""
+    """Return a StatefulSet with the same pods as `deployment`."""
     return {
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
         "metadata": {"name": name},
-        "spec": {"replicas": replicas, "serviceName": name, **_selected(name, script, spec)},
+        "spec": {"replicas": replicas, "serviceName": name, **_selector_and_template(name, script, spec)},
     }
 
 
-def _selected(name: str, script: str, spec: Document) -> Document:
-    """A selector, and the template of the pods that it finds."""
+def _selector_and_template(name: str, script: str, spec: Document) -> Document:
     container: Document = {"name": "c", "image": BUSYBOX, "command": ["sh", "-c", script]}
     if not script:
         container = {

@@ -12,7 +12,7 @@ from lab.drill.hosts import Hosts
 from lab.topology import LabError
 from steersman import ApiError, Client
 
-SYNC_S: Final = 0.5  # longer for each sync of a slow disk: what a worn-out or overloaded one needs
+SYNC_S: Final = 0.5  # delay added to each fsync, as on a worn-out or overloaded disk
 CLOCK: Final = "+2h"
 LEAD_TRIES: Final = 100  # at moving leadership to the member that gets the fault
 LEAD_PAUSE_S: Final = 0.3
@@ -30,7 +30,7 @@ class Scene:
 
     def lead(self) -> None:
         """Make `leader` the leader again after its restart, if possible: the fault is meant to hit the leader."""
-        seen = 0  # in a row; the others take it for their leader for a moment after its end
+        seen = 0  # consecutive checks, because followers briefly still report a dead leader
         for _ in range(LEAD_TRIES):
             try:
                 if self.client.cluster_status(timeout=2.0).leader == self.leader:
@@ -47,7 +47,7 @@ class Scene:
 
 @dataclass(frozen=True, slots=True)
 class Drill:
-    """A fault: a `with` on a scene that says what is wrong, and undoes it.
+    """A timed drill. `fault` is a context manager that injects the fault, yields its description, and removes it.
 
     Attributes:
         takes_node: whether the scene's node falls silent. Requests may fail until the cluster has noticed.
@@ -62,16 +62,16 @@ def _quorum_loss(scene: Scene) -> Iterator[str]:
     others = [host for host in scene.hosts.members if host != scene.leader]
     victims = (scene.leader, *others[: len(scene.hosts.members) // 2])
     with scene.hosts.members_killed(victims):
-        yield f"{_named(victims)} {scene.hosts.killed_means}: the cluster has lost quorum"
+        yield f"{_subject_phrase(victims)} {scene.hosts.killed_means}: the cluster has lost quorum"
 
 
 @contextmanager
 def _partition(scene: Scene) -> Iterator[str]:
-    here = [scene.node]
+    isolated = [scene.node]
     if len(scene.hosts.members) > 1:
-        here.insert(0, scene.leader)
-    with scene.hosts.split(here):
-        yield f"{_named(here)} cut off from all other hosts"
+        isolated.insert(0, scene.leader)
+    with scene.hosts.split(isolated):
+        yield f"{_subject_phrase(isolated)} cut off from all other hosts"
 
 
 @contextmanager
@@ -82,7 +82,7 @@ def _kill_node(scene: Scene) -> Iterator[str]:
 
 @contextmanager
 def _slow_disk(scene: Scene) -> Iterator[str]:
-    _embedded(scene.client)
+    _require_embedded_store(scene.client)
     with scene.hosts.slow_disk(scene.leader) as set_delay:
         scene.lead()
         set_delay(SYNC_S)
@@ -91,7 +91,7 @@ def _slow_disk(scene: Scene) -> Iterator[str]:
 
 @contextmanager
 def _full_disk(scene: Scene) -> Iterator[str]:
-    _embedded(scene.client)
+    _require_embedded_store(scene.client)
     with scene.hosts.disk(scene.leader) as filled:
         scene.lead()
         with filled():
@@ -109,14 +109,14 @@ def _clock_jump(scene: Scene) -> Iterator[str]:
             set_clock("+0")
 
 
-def _embedded(client: Client) -> None:
+def _require_embedded_store(client: Client) -> None:
     if client.members().etcd:
         raise LabError(
             "this drill tests a member's disk, and does not apply to a cluster that stores its state in etcd"
         )
 
 
-def _named(names: Sequence[str]) -> str:
+def _subject_phrase(names: Sequence[str]) -> str:
     return f"{' and '.join(names)} {'is' if len(names) == 1 else 'are'}"
 
 

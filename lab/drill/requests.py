@@ -31,7 +31,7 @@ def visitor(url: str, timeout_s: int = 2, at_once: int = 1, pause_s: float = PAU
 
 
 class Answer(NamedTuple):
-    """A line of a visitor."""
+    """One line of output from the `visitor` script."""
 
     good: bool
     ended: float
@@ -42,7 +42,7 @@ class Answer(NamedTuple):
 
     @classmethod
     def read(cls, line: str) -> Self | None:
-        """None for a line that is not an answer: a shell may print something, too, and a full disk cuts lines."""
+        """Parse a line. Return None for other shell output, or for a line that a full disk truncated."""
         match = LINE.fullmatch(line)
         if match is None:
             return None
@@ -56,7 +56,7 @@ NO_ANSWER = Answer(True, 0.0, 0.0, 0, 0, "")
 
 @dataclass(frozen=True, slots=True)
 class Requests:
-    """What became of a visitor's requests. `failures` are those that it could report: a full disk takes no lines."""
+    """A summary of a client's requests. `failures` may be incomplete, because a full disk drops log lines."""
 
     sent: int
     failed: int
@@ -65,7 +65,7 @@ class Requests:
 
 
 def since(lines: Iterable[str], start: float) -> Requests | None:
-    """Of the requests that ended after a point in time; None when the visitor reports none."""
+    """Summarize the requests that ended after `start`, or return None if there are none."""
     answers = [answer for line in lines if (answer := Answer.read(line)) is not None]
     before = [NO_ANSWER, *(answer for answer in answers if answer.ended <= start)][-1]
     after = [answer for answer in answers if answer.ended > start]

@@ -1,6 +1,6 @@
 """The cluster lifecycle commands (`steer cluster create|list|describe|resize|delete`) and their providers.
 
-A provider makes hosts that become a cluster, and ends them: `netns.py` by network namespaces (the lab), `vagrant.py` by
-virtual machines. What is the same for all is in `clusters.py`: a cluster's state is read from its API, a node is
-drained before its host goes, and the configurations of `steer` and kubectl follow what is there.
+A provider creates and deletes a cluster's hosts: `netns.py` uses network namespaces (the lab), and `vagrant.py` uses
+virtual machines. `clusters.py` has the shared logic: it reads a cluster's status from its API, drains nodes before their
+removal, and updates the configuration of `steer` and kubectl.
 """

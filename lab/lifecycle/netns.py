@@ -35,8 +35,9 @@ class NetnsProvider:
 
     def access(self, name: str) -> ClusterConfig | None:
         try:
-            return cluster.access(cluster.load(name))  # another configuration file may know it: labs are the machine's
-        except LabError:  # it went down just now, or was made in part
+            # labs are machine-wide, so this one may be in another configuration file
+            return cluster.access(cluster.load(name))
+        except LabError:  # the lab was just deleted, or only partly created
             return None
 
     def hosts(self, name: str) -> dict[str, str]:

@@ -27,12 +27,12 @@ def _runner() -> asyncio.Runner:
 
 
 class Provider(Protocol):
-    """Makes hosts that become a cluster, and ends them. Every method but `names` may raise LabError."""
+    """Creates and deletes a cluster's hosts. Every method except `names` may raise LabError."""
 
     name: str
 
     def names(self) -> list[str]:
-        """The clusters that it made, whole or in part."""
+        """Return the names of this provider's clusters, including partly created ones."""
 
     def create(self, name: str, control: int, nodes: int, progress: Progress) -> None:
         """Make a cluster with `control` members and `nodes` nodes, and wait until it can be used.
@@ -41,16 +41,16 @@ class Provider(Protocol):
         """
 
     def access(self, name: str) -> ClusterConfig | None:
-        """How to reach a cluster that the configuration of `steer` does not know, if that is known."""
+        """Return connection settings, if available, for a cluster that is not in the configuration of `steer`."""
 
     def hosts(self, name: str) -> dict[str, str]:
         """The state of each host (running, off, …): members first, then nodes in the order in which they were made."""
 
     def add_nodes(self, name: str, count: int, progress: Progress) -> None:
-        """Make more nodes, and wait until they are Ready."""
+        """Add nodes, and wait until they are Ready."""
 
     def remove_node(self, name: str, node: str, progress: Progress) -> None:
-        """End the node that was made last, which is drained, and take it out of the cluster."""
+        """Remove the newest node, which the caller has drained."""
 
     def is_stopped(self, name: str) -> bool:
         """Whether all hosts are switched off."""
@@ -62,4 +62,4 @@ class Provider(Protocol):
         """Switch on the hosts that are off."""
 
     def delete(self, name: str, progress: Progress) -> None:
-        """End a cluster; nothing stays, also of one that was made in part."""
+        """Delete a cluster completely, even if it was only partly created."""
