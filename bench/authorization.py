@@ -42,41 +42,40 @@ def _binding(number: int) -> Document:
 
 
 def _microseconds(work: Callable[[], object], repeats: int) -> float:
-    taken = []
+    samples = []
     for _ in range(ROUNDS):
         begin = CLOCK.monotonic()
         for _ in range(repeats):
             work()
-        taken.append((CLOCK.monotonic() - begin) / repeats * 1e6)
-    return median(taken)
+        samples.append((CLOCK.monotonic() - begin) / repeats * 1e6)
+    return median(samples)
 
 
 def run() -> list[Figure]:
-    """The figures."""
     store = LocalStore()
     objects = [*default_roles.documents(), *(_binding(number) for number in range(BINDINGS))]
-    asyncio.run(store.commit([Txn((_put(one),)) for one in objects]))
+    asyncio.run(store.commit([Txn((_put(document),)) for document in objects]))
     authorizer = ClusterAuthorizer(store)
     caller = Caller("user-7", frozenset((AUTHENTICATED,)))
     access = Access("update", "apps", "deployments", "team-7", "web")
     assert authorizer.refusal(caller, access) is None
-    remembered = _microseconds(lambda: authorizer.refusal(caller, access), REPEATS)
+    cached = _microseconds(lambda: authorizer.refusal(caller, access), REPEATS)
     names = iter(range(1 << 30))
-    fresh = _microseconds(lambda: authorizer.refusal(caller, access._replace(name=f"web-{next(names)}")), 2_000)
+    uncached = _microseconds(lambda: authorizer.refusal(caller, access._replace(name=f"web-{next(names)}")), 2_000)
 
-    def forgotten() -> None:
+    def authorize_after_invalidation() -> None:
         authorizer.roles._invalidate()  # noqa: SLF001 - what any change of a role does
         authorizer.refusal(caller, access)
 
-    gathered = _microseconds(forgotten, 200)
+    invalidated = _microseconds(authorize_after_invalidation, 200)
     return [
         Figure(
             "authorisation of a request like an earlier one",
-            remembered,
+            cached,
             "µs",
             reach="≤ 5 µs",
-            good=remembered <= REACH_US,
+            good=cached <= REACH_US,
         ),
-        Figure("authorisation of a new name", fresh, "µs"),
-        Figure("authorisation of a caller after a change of roles", gathered, "µs"),
+        Figure("authorisation of a new name", uncached, "µs"),
+        Figure("authorisation of a caller after a change of roles", invalidated, "µs"),
     ]

@@ -33,7 +33,7 @@ IMAGE = "registry.lab/guestbook/frontend:v1"
 Answer = tuple[float, float, bool]
 
 
-async def _ask(address: str, until: float, answers: list[Answer]) -> None:
+async def _send_requests(address: str, until: float, answers: list[Answer]) -> None:
     while (began := CLOCK.monotonic()) < until:
         answered = False
         try:
@@ -51,7 +51,7 @@ async def _ask(address: str, until: float, answers: list[Answer]) -> None:
 async def _load(address: str, seconds: float) -> list[Answer]:
     answers: list[Answer] = []
     until = CLOCK.monotonic() + seconds
-    await asyncio.gather(*(_ask(address, until, answers) for _ in range(CLIENTS)))
+    await asyncio.gather(*(_send_requests(address, until, answers) for _ in range(CLIENTS)))
     return answers
 
 
@@ -67,8 +67,8 @@ def _documents(policy: str) -> list[dict[str, Any]]:
     ]
 
 
-def _carrier_dies(topology: Topology, policy: str) -> tuple[int, int, float]:
-    """Requests that failed, all requests, and the longest time without an answer."""
+def _kill_announcer(topology: Topology, policy: str) -> tuple[int, int, float]:
+    """Return the failed requests, the total requests, and the longest gap between responses."""
     with Client.connect(topology.name) as client:
         client.apply(_documents(policy))
         enter = [
@@ -83,23 +83,23 @@ def _carrier_dies(topology: Topology, policy: str) -> tuple[int, int, float]:
         while '"answered": 0' in subprocess.run([*enter, "0.3"], capture_output=True, text=True, check=True).stdout:
             time.sleep(0.1)
         announcer = client.get(Service, "web").metadata.annotations[ANNOUNCED_BY]
-        asking = subprocess.Popen([*enter, f"{BEFORE_S + AFTER_S}"], stdout=subprocess.PIPE, text=True)
+        load = subprocess.Popen([*enter, f"{BEFORE_S + AFTER_S}"], stdout=subprocess.PIPE, text=True)
         time.sleep(BEFORE_S)
         hosts.kill(topology, topology.host(announcer))
-        output, _ = asking.communicate()
+        output, _ = load.communicate()
         cluster.start(topology, topology.host(announcer))
         client.wait(Node, announcer, lambda node: node.ready, timeout=60)
-    found = json.loads(output)
-    return found["requests"] - found["answered"], found["requests"], found["silence"]
+    summary = json.loads(output)
+    return summary["requests"] - summary["answered"], summary["requests"], summary["silence"]
 
 
 def run() -> list[Figure]:
     figures = []
     with raised(1, 3, control_flags=(f"--load-balancer-addresses={ADDRESS}",)) as topology:
         for policy in ("Local", "Cluster"):
-            failed, asked, silence = _carrier_dies(topology, policy)
+            failed, total, silence = _kill_announcer(topology, policy)
             figures.append(
-                Figure(f"the node of an address dies, {policy}: requests that failed", failed, f"of {asked}")
+                Figure(f"the node of an address dies, {policy}: requests that failed", failed, f"of {total}")
             )
             figures.append(at_most("… the longest time without an answer", silence, "s", MOVED_S))
     return figures

@@ -103,12 +103,12 @@ class Cluster(ABC):
 
     def channel(self, member: int) -> grpc.aio.Channel:
         """A connection to a member, as the administrator."""
-        made = credentials(self.pki / "ca.crt", self.pki / "admin.crt", self.pki / "admin.key")
-        return grpc.aio.secure_channel(self.address(member), made, options=FAST_RECONNECT)
+        tls = credentials(self.pki / "ca.crt", self.pki / "admin.crt", self.pki / "admin.key")
+        return grpc.aio.secure_channel(self.address(member), tls, options=FAST_RECONNECT)
 
-    def method(self, channel: grpc.aio.Channel, what: str) -> Any:
+    def method(self, channel: grpc.aio.Channel, operation: str) -> Any:
         """A unary method: bytes in, bytes out."""
-        return channel.unary_unary(self.methods[what])
+        return channel.unary_unary(self.methods[operation])
 
     async def serving(self, member: int) -> None:
         """Wait until a member answers a linearizable read."""
@@ -125,7 +125,7 @@ class Cluster(ABC):
                     return
 
     async def writable(self) -> None:
-        """Wait until a new cluster takes objects: the first leader makes the namespaces first."""
+        """Wait until a new cluster accepts writes, which needs the leader to create the namespaces."""
         deadline = CLOCK.monotonic() + START_TIMEOUT_S
         async with self.channel(0) as channel:
             while True:
@@ -216,9 +216,9 @@ class Ours(Cluster):
         for member in self.processes:
             async with self.channel(member) as channel:
                 answer = await channel.unary_unary("/steersman.v1.Cluster/Status")(b"", timeout=2.0)
-            found = cluster_pb2.ClusterStatus.FromString(answer).leader.removeprefix("control-")
-            if found.isdecimal() and int(found) in self.processes:
-                return int(found)
+            leader = cluster_pb2.ClusterStatus.FromString(answer).leader.removeprefix("control-")
+            if leader.isdecimal() and int(leader) in self.processes:
+                return int(leader)
         raise RuntimeError("steersman has no leader")
 
     async def watch(self, channel: grpc.aio.Channel) -> AsyncIterator[None]:
@@ -255,9 +255,9 @@ class Etcd(Cluster):
         ]
         client = f"https://{self.address(member)}"
         # It gets the same time-outs as ours.
-        ours = {field.name: cast(float, field.default) for field in dataclasses.fields(RaftConfig)}
-        heartbeat = int(ours["tick_s"] * ours["heartbeat_ticks"] * 1000)
-        election = int(ours["tick_s"] * ours["election_ticks"] * 1000)
+        defaults = {field.name: cast(float, field.default) for field in dataclasses.fields(RaftConfig)}
+        heartbeat = int(defaults["tick_s"] * defaults["heartbeat_ticks"] * 1000)
+        election = int(defaults["tick_s"] * defaults["election_ticks"] * 1000)
         return [
             *("/usr/bin/etcd", "--name", f"m{member}", "--data-dir", str(self.directory / f"data-{member}")),
             *("--listen-client-urls", client, "--advertise-client-urls", client),
@@ -286,9 +286,9 @@ class Etcd(Cluster):
         raise RuntimeError("etcd has no leader")
 
     async def watch(self, channel: grpc.aio.Channel) -> AsyncIterator[None]:
-        wanted = epb.WatchCreateRequest(key=self.prefix, range_end=self.prefix[:-1] + b"0")
+        request = epb.WatchCreateRequest(key=self.prefix, range_end=self.prefix[:-1] + b"0")
         call = channel.stream_stream("/etcdserverpb.Watch/Watch")()
-        await call.write(epb.WatchRequest(create_request=wanted).SerializeToString())
+        await call.write(epb.WatchRequest(create_request=request).SerializeToString())
         while (await call.read()) is not grpc.aio.EOF:
             yield
 

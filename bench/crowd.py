@@ -44,16 +44,16 @@ class Crowd:
         self._process.stdout.readline()
 
     async def ask(self) -> dict[str, Any]:
-        """What happened since the last question."""
+        """Return the hollow nodes' statistics since the last call."""
         return await asyncio.to_thread(self._ask)
 
     def _ask(self) -> dict[str, Any]:
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         print(file=self._process.stdin, flush=True)
-        found: dict[str, Any] = json.loads(self._process.stdout.readline())
-        self.worst_s, self.lost = max(self.worst_s, found["worst_s"]), self.lost + found["lost"]
-        return found
+        report: dict[str, Any] = json.loads(self._process.stdout.readline())
+        self.worst_s, self.lost = max(self.worst_s, report["worst_s"]), self.lost + report["lost"]
+        return report
 
     async def connected(self) -> float:
         """Seconds until all have a session."""
@@ -80,7 +80,7 @@ class Crowd:
 async def crowd_of(
     topology: Topology, count: int, *, at_once: int = 0, known: Sequence[Host] = ()
 ) -> AsyncIterator[Crowd]:
-    """So many nodes, of which `at_once` dial at a time (0: all), starting with the `known` members (none: all)."""
+    """Run `count` hollow nodes. `at_once` connect concurrently (0: all), first to the `known` members (default: all)."""
     crowd = Crowd(topology, count, at_once or count, known or topology.controls)
     try:
         await asyncio.to_thread(crowd.prepared)
@@ -117,7 +117,7 @@ async def scaled(client: AsyncClient, replicas: int, *, every_s: float = 0.25) -
 
 
 async def bystander(client: AsyncClient, topology: Topology) -> str:
-    """Run the pod on the real node; returns which start of its container is ready."""
+    """Run an unrelated pod on the real node, and return its container ID once it is ready."""
     container = {"name": "c", "image": IMAGE, "command": ["sleep", "86400"]}
     spec = {"nodeSelector": {"kubernetes.io/hostname": topology.workers[0].name}, "containers": [container]}
     await client.apply([{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bystander"}, "spec": spec}])

@@ -1,9 +1,7 @@
-"""Ingress: the proxy as the agent configures it beside an Envoy with a static configuration written by hand, and how
-soon a change arrives.
+"""Compares the agent's Envoy configuration with a minimal static one, and measures how fast changes apply.
 
-Both proxies send requests to the same third Envoy, which answers by itself. What is compared is how many requests each
-answers for a second of its own processor time: on two cores that client, proxy and backend share, requests a second
-say more about the other two.
+All proxies forward to one backend Envoy, which responds directly. The metric is requests per second of the proxy's own
+CPU time. Plain throughput would mostly measure the client and the backend, which share the same two cores.
 """
 
 from __future__ import annotations
@@ -38,7 +36,7 @@ ROUNDS = 25  # short ones, in turn: the machine's speed changes within seconds
 ROUND_S = 0.4
 HOSTS = 1_000
 CHANGES = 20
-SHARE = 0.95
+MIN_RATIO = 0.95
 ARRIVAL_MS = 100
 REQUEST = b"GET /shop/cart HTTP/1.1\r\nhost: h7.example\r\n\r\n"
 FORWARDED = {
@@ -48,7 +46,7 @@ FORWARDED = {
 }
 
 
-class Asker(asyncio.Protocol):
+class LoadConnection(asyncio.Protocol):
     """One connection that always has one request under way."""
 
     def __init__(self, answered: list[int]) -> None:
@@ -69,7 +67,9 @@ async def _load(port: int, pid: int) -> tuple[float, float]:
     answered = [0]
     loop = asyncio.get_running_loop()
     began, spent = CLOCK.monotonic(), cpu_s(pid)
-    opened = [await loop.create_connection(lambda: Asker(answered), "127.0.0.1", port) for _ in range(CONNECTIONS)]
+    opened = [
+        await loop.create_connection(lambda: LoadConnection(answered), "127.0.0.1", port) for _ in range(CONNECTIONS)
+    ]
     await asyncio.sleep(ROUND_S)
     count, seconds, cpu = answered[0], CLOCK.monotonic() - began, cpu_s(pid) - spent
     for transport, _ in opened:
@@ -151,13 +151,13 @@ class Node:
         hosts = self.assignments.objects[ProxyHost.KIND]
         for table, members in tables.items():
             for domain, routes in rules.table(members).items():
-                held = hosts.get(f"{table}/{domain}")
-                if held is None or held.routes != routes:
+                current = hosts.get(f"{table}/{domain}")
+                if current is None or current.routes != routes:
                     metadata = ObjectMeta(name=domain, namespace=table)
                     hosts[f"{table}/{domain}"] = ProxyHost(metadata=metadata, routes=routes)
         numbers = {80: HTTP, 443: HTTPS}
-        here = tuple(replace(port, number=numbers[port.number]) for port in ports)
-        self.assignments.objects[ProxyPorts.KIND][PORTS] = ProxyPorts(ports=here, hosts=tuple(hosts))
+        local_ports = tuple(replace(port, number=numbers[port.number]) for port in ports)
+        self.assignments.objects[ProxyPorts.KIND][PORTS] = ProxyPorts(ports=local_ports, hosts=tuple(hosts))
         self.proxy.outdated()
 
 
@@ -172,18 +172,18 @@ async def _ask(path: str, tls: ssl.SSLContext | None = None) -> bytes:
 
 async def _arrival(node: Node, served: list[ingresses.TranslatedIngress]) -> list[float]:
     """Milliseconds from changing an Ingress to the first response that reflects it, without TLS and with it."""
-    anybody = ssl.create_default_context()
-    anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
-    taken: dict[ssl.SSLContext | None, list[float]] = {None: [], anybody: []}
+    insecure_tls = ssl.create_default_context()
+    insecure_tls.check_hostname, insecure_tls.verify_mode = False, ssl.CERT_NONE
+    samples: dict[ssl.SSLContext | None, list[float]] = {None: [], insecure_tls: []}
     for number in range(CHANGES):
         began = CLOCK.monotonic()
         served[7] = _ingress(7, f"/new{number}")
         node.serve(served)
-        for tls, times in taken.items():
+        for tls, times in samples.items():
             while b"200" not in await _ask(f"/new{number}", tls):
                 await asyncio.sleep(0.002)
             times.append(1000 * (CLOCK.monotonic() - began))
-    return [median(times) for times in taken.values()]
+    return [median(times) for times in samples.values()]
 
 
 async def _until_open(port: int) -> None:
@@ -214,14 +214,22 @@ async def _measure(folder: Path, floor: int, alike: int) -> list[Figure]:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
         await node.proxy.process.stop()
-    (rate, each), (floor_rate, floor_each), (_, alike_each) = (
-        tuple(map(median, zip(*found, strict=True))) for found in zip(*rounds, strict=True)
+    (rate, per_cpu_s), (floor_rate, floor_per_cpu_s), (_, alike_per_cpu_s) = (
+        tuple(map(median, zip(*results, strict=True))) for results in zip(*rounds, strict=True)
     )
-    reach = f"≥ {SHARE} ×"
-    what = f"requests for a second of Envoy's processor time, {HOSTS:,} Ingresses"
+    reach = f"≥ {MIN_RATIO} ×"
+    label = f"requests for a second of Envoy's processor time, {HOSTS:,} Ingresses"
     return [
-        Figure(what, each, "", "static configuration", floor_each, reach, each >= SHARE * floor_each),
-        Figure("the same", each, "", "one that sets ingress-nginx's headers, too", alike_each),
+        Figure(
+            label,
+            per_cpu_s,
+            "",
+            "static configuration",
+            floor_per_cpu_s,
+            reach,
+            per_cpu_s >= MIN_RATIO * floor_per_cpu_s,
+        ),
+        Figure("the same", per_cpu_s, "", "one that sets ingress-nginx's headers, too", alike_per_cpu_s),
         Figure("the same, requests a second", rate, "/s", "static configuration", floor_rate),
         at_most(f"a changed Ingress among {HOSTS:,} to the first answer by it", plain, "ms", ARRIVAL_MS),
         Figure("the same at the port for TLS, whose table comes second", secure, "ms"),

@@ -1,4 +1,4 @@
-"""How long a lab takes to raise, and what a raised one costs at rest."""
+"""Measures a lab's startup time and its idle resource usage."""
 
 from __future__ import annotations
 
@@ -17,24 +17,22 @@ ROUNDS = 3
 SETTLE_S, WATCH_S = 10.0, 20.0  # after the last change; how long use of CPU is counted
 
 
-def _tree(pid: int) -> list[int]:
-    found = [pid]
+def _process_tree(pid: int) -> list[int]:
+    pids = [pid]
     for task in Path(f"/proc/{pid}/task").iterdir():
         for child in (task / "children").read_text().split():
-            found += _tree(int(child))
-    return found
+            pids += _process_tree(int(child))
+    return pids
 
 
 def at_rest(topology: Topology) -> list[Figure]:
-    """Memory and CPU of every member, every agent and the processes that outlive it, with nothing to do; the worst of
-    each is the figure.
-    """
+    """Measure the idle memory and CPU of members, agents, DNS servers and standbys. Report the maximum of each."""
     pids = {
         service: [hosts.services(topology, host)[service] for host in topology.hosts if host.role == role]
         for role, service in (("control", "control"), ("node", "node"), ("node", "dns"), ("node", "standby"))
     }
     time.sleep(SETTLE_S)
-    before = {pid: sum(map(cpu_s, _tree(pid))) for each in pids.values() for pid in each}
+    before = {pid: sum(map(cpu_s, _process_tree(pid))) for service_pids in pids.values() for pid in service_pids}
     begin = CLOCK.monotonic()
     time.sleep(WATCH_S)
     passed = CLOCK.monotonic() - begin
@@ -48,12 +46,12 @@ def at_rest(topology: Topology) -> list[Figure]:
         figures.append(
             at_most(
                 f"idle memory (RSS), {label}, largest",
-                max(sum(map(rss_mb, _tree(p))) for p in pids[service]),
+                max(sum(map(rss_mb, _process_tree(p))) for p in pids[service]),
                 "MB",
                 memory,
             )
         )
-        used = max((sum(map(cpu_s, _tree(p))) - before[p]) / passed * 100 for p in pids[service])
+        used = max((sum(map(cpu_s, _process_tree(p))) - before[p]) / passed * 100 for p in pids[service])
         figures.append(at_most(f"idle CPU, {label}, largest", used, "% core", 2.0))
     return figures
 

@@ -45,17 +45,17 @@ def main() -> None:
         print(USAGE)
         return
     as_json = "--json" in arguments
-    wanted = [argument for argument in arguments if argument != "--json"] or list(PARTS)
-    unknown = [part for part in wanted if part not in PARTS]
+    selected = [argument for argument in arguments if argument != "--json"] or list(PARTS)
+    unknown = [part for part in selected if part not in PARTS]
     if unknown:
         sys.exit(f"bench: no part {', '.join(unknown)}; there are: {', '.join(PARTS)}; and, alone: peers")
     figures: list[Figure] = []
-    for part in wanted:
+    for part in selected:
         print(f"measuring {part} …", file=sys.stderr, flush=True)
-        found = [mood(), *importlib.import_module(f"bench.{part}").run()]
-        figures += found
+        part_figures = [mood(), *importlib.import_module(f"bench.{part}").run()]
+        figures += part_figures
         if not as_json:
-            show(found, as_json=False)
+            show(part_figures, as_json=False)
     if as_json:
         show(figures, as_json=True)
     if any(figure.good is False for figure in figures):

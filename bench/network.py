@@ -40,21 +40,21 @@ class Bench:
     def __init__(self) -> None:
         self.clock = SystemClock()
         self.prefix = f"stb{SystemEntropy().suffix()}"
-        self.made: list[str] = []
+        self.namespaces: list[str] = []
         self.figures: list[Figure] = []
 
     def netns(self, name: str) -> str:
         full = f"{self.prefix}-{name}"
         ip("netns", "add", full)
-        self.made.append(full)
+        self.namespaces.append(full)
         ip("link", "set", "lo", "up", netns=full)
         return full
 
-    def report(self, what: str, value: float, unit: str) -> None:
-        self.figures.append(Figure(what, value, unit))
+    def report(self, label: str, value: float, unit: str) -> None:
+        self.figures.append(Figure(label, value, unit))
 
     def destroy(self) -> None:
-        for name in reversed(self.made):
+        for name in reversed(self.namespaces):
             with contextlib.suppress(subprocess.CalledProcessError):
                 ip("netns", "del", name)
 
@@ -94,11 +94,17 @@ async def across_hosts(bench: Bench, networks: list[PodNetwork], hosts: list[str
     for _ in range(ROUNDS):
         bare.append(await throughput(hosts[0], hosts[1], "10.99.0.2", SECONDS))
         ours.append(await throughput(pods[0], pods[1], "10.244.2.7", SECONDS))
-    floor, got = statistics.median(bare), statistics.median(ours)
-    reached = got >= THROUGHPUT_GOAL * floor
+    floor, measured = statistics.median(bare), statistics.median(ours)
+    reached = measured >= THROUGHPUT_GOAL * floor
     bench.figures.append(
         Figure(
-            "pod to pod across hosts, iperf3", got, "Gbit/s", "bare VXLAN", floor, f"≥ {THROUGHPUT_GOAL:g} ×", reached
+            "pod to pod across hosts, iperf3",
+            measured,
+            "Gbit/s",
+            "bare VXLAN",
+            floor,
+            f"≥ {THROUGHPUT_GOAL:g} ×",
+            reached,
         )
     )
 
@@ -107,13 +113,13 @@ async def attach_and_detach(bench: Bench, network: PodNetwork, count: int) -> No
     names = [bench.netns(f"a{number}") for number in range(count)]
     attaching, began = [], bench.clock.monotonic()
     for number, name in enumerate(names):
-        one = bench.clock.monotonic()
+        attach_began = bench.clock.monotonic()
         await network.attach(name, str(NETNS / name), f"10.244.1.{number + 20}")
-        attaching.append(bench.clock.monotonic() - one)
-    whole = bench.clock.monotonic() - began
+        attaching.append(bench.clock.monotonic() - attach_began)
+    total = bench.clock.monotonic() - began
     bench.report("attach a pod, median", statistics.median(attaching) * 1000, "ms")
     bench.report("attach a pod, slowest", max(attaching) * 1000, "ms")
-    bench.report("pods attached per second", count / whole, "1/s")
+    bench.report("pods attached per second", count / total, "1/s")
     began = bench.clock.monotonic()
     await asyncio.gather(*(network.detach(name) for name in names))
     bench.report(f"detach {count} pods asked for together", (bench.clock.monotonic() - began) * 1000, "ms")
@@ -147,9 +153,11 @@ def endpoints(number: int, count: int, first: int = 2) -> EndpointSlice:
     )
 
 
-async def services(bench: Bench, network: PodNetwork, nodes: dict[str, Node], count: int, each: int) -> None:
+async def services(
+    bench: Bench, network: PodNetwork, nodes: dict[str, Node], count: int, endpoints_per_service: int
+) -> None:
     all_services = {f"default/s{number}": service(number) for number in range(count)}
-    slices = {f"default/s{number}-a": endpoints(number, each) for number in range(count)}
+    slices = {f"default/s{number}-a": endpoints(number, endpoints_per_service) for number in range(count)}
     view = NetworkView(nodes, all_services, slices)
 
     async def timed() -> float:
@@ -157,11 +165,11 @@ async def services(bench: Bench, network: PodNetwork, nodes: dict[str, Node], co
         await network.sync(view)
         return (bench.clock.monotonic() - began) * 1000
 
-    bench.report(f"sync {count} Services x {each} endpoints", await timed(), "ms")
+    bench.report(f"sync {count} Services x {endpoints_per_service} endpoints", await timed(), "ms")
     bench.report("sync with nothing changed", statistics.median([await timed() for _ in range(20)]), "ms")
     changes = []
     for turn in range(20):
-        slices["default/s7-a"] = endpoints(7, each, first=3 + turn % 2)
+        slices["default/s7-a"] = endpoints(7, endpoints_per_service, first=3 + turn % 2)
         changes.append(await timed())
     bench.report("sync after one EndpointSlice changed", statistics.median(changes), "ms")
 
@@ -189,8 +197,8 @@ async def measure() -> list[Figure]:
             )
         for number, (host, folder) in enumerate(zip(hosts, folders, strict=True), 1):
             netns = str(NETNS / host)
-            described = HostNetwork(f"n{number}", f"172.29.78.{number}", netns=netns, state_dir=folder.name)
-            network = PodNetwork(described, bench.clock)
+            host_network = HostNetwork(f"n{number}", f"172.29.78.{number}", netns=netns, state_dir=folder.name)
+            network = PodNetwork(host_network, bench.clock)
             networks.append(network)
             await network.sync(NetworkView(nodes))
             await network.start(f"10.244.{number}.0/24")

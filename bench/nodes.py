@@ -40,14 +40,14 @@ async def _measure(topology: Topology) -> list[Figure]:
             ]
             hosts.kill(topology, topology.controls[0])
             cluster.start(topology, topology.controls[0])
-            back, _ = await crowd.recovered()
+            recovery_s, _ = await crowd.recovered()
             await asyncio.sleep(STEADY_S)
-            kept = (await client.get(Deployment, "load", "default")).status.ready_replicas
+            ready_pods = (await client.get(Deployment, "load", "default")).status.ready_replicas
             return [
                 *figures,
-                Figure("the only member is killed: all sessions again", back, "s"),
+                Figure("the only member is killed: all sessions again", recovery_s, "s"),
                 at_most("nodes that were called lost for it", await called_lost(client), "", 0),
-                at_most("pods of the load that were lost", PODS - kept, "", 0),
+                at_most("pods of the load that were lost", PODS - ready_pods, "", 0),
                 at_most("restarts of a stranger's pod", int(await bystander(client, topology) != container), "", 0),
             ]
 
@@ -59,12 +59,12 @@ async def _come_at_once(topology: Topology) -> list[Figure]:
             connected = await crowd.connected()
             await crowd.ask()
             await asyncio.sleep(STEADY_S)
-            found = await crowd.ask()
+            report = await crowd.ask()
             after = await client.cluster_status()
     return [
         Figure(f"{MANY} nodes begin their sessions with one of three members", connected, "s"),
         at_most("elections meanwhile", after.term - before.term, "", 0),
-        at_most("sessions lost after that", found["lost"], "", 0),
+        at_most("sessions lost after that", report["lost"], "", 0),
     ]
 
 

@@ -63,12 +63,12 @@ async def _updated(client: AsyncClient, count: int, version: str) -> float:
     raise AssertionError("the watch ended")
 
 
-async def _cleared(client: AsyncClient, topology: Topology) -> None:
+async def _clean_up(client: AsyncClient, topology: Topology) -> None:
     await client.delete("apps/v1/Deployment", "many", "default", propagation="Foreground")
-    await _gone(client, topology)
+    await _wait_until_gone(client, topology)
 
 
-async def _gone(client: AsyncClient, topology: Topology) -> None:
+async def _wait_until_gone(client: AsyncClient, topology: Topology) -> None:
     while (await client.list(Pod, "default")).items:
         await asyncio.sleep(0.01)
     while on_host(topology, "node-1", "ctr -n steersman containers ls -q").split():
@@ -91,7 +91,7 @@ async def _deleted(client: AsyncClient, topology: Topology, count: int) -> float
                 break
     begin = CLOCK.monotonic()
     await client.batch([client.delete_request(Pod, f"bare-{i}", "default", grace=0) for i in range(count)])
-    await _gone(client, topology)
+    await _wait_until_gone(client, topology)
     return CLOCK.monotonic() - begin
 
 
@@ -101,11 +101,13 @@ def _floor_start(topology: Topology, count: int) -> float:
 
 
 def _floor_delete(topology: Topology, count: int) -> float:
-    one = (
+    delete_script = (
         "ctr -n floor task kill -s KILL $0 && until ctr -n floor task rm $0 2>/dev/null; do :; done; "
         "ctr -n floor container rm $0"
     )
-    return timed(lambda: on_host(topology, "node-1", f"seq {count} | sed s/^/f/ | xargs -P 2 -n 1 sh -c '{one}'"))
+    return timed(
+        lambda: on_host(topology, "node-1", f"seq {count} | sed s/^/f/ | xargs -P 2 -n 1 sh -c '{delete_script}'")
+    )
 
 
 async def measure(topology: Topology) -> list[Figure]:
@@ -118,14 +120,14 @@ async def measure(topology: Topology) -> list[Figure]:
         )
         updates = [await _updated(client, 10, str(number)) for number in range(ROUNDS)]
         figures.append(at_most("a rolling update of 10 pods", median(updates), "s", UPDATE_LIMIT_S))
-        await _cleared(client, topology)
+        await _clean_up(client, topology)
         for count in (50, 100, 250):
             ours, floor, floor_deletes = [], [], []
             for _ in range(ROUNDS if count <= 100 else 1):
                 floor.append(_floor_start(topology, count))
                 floor_deletes.append(_floor_delete(topology, count))
                 ours.append(await _started(client, count))
-                await _cleared(client, topology)
+                await _clean_up(client, topology)
             figures.append(
                 at_most(
                     f"{count} pods on one node, apply to all Ready",

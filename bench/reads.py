@@ -1,5 +1,6 @@
-"""Reads as the store grows, and writes as watchers grow: the CPU of one member, beside that of a server that only sends
-as much.
+"""Measures a member's CPU time for reads from a growing store, and for writes with a growing number of watchers.
+
+The baseline is a minimal server that only sends the same number of objects.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def _creation(number: int) -> bytes:
 
 
 async def _fill(server: Server, count: int) -> None:
-    first, server.made = server.made, count
+    first, server.created = server.created, count
     await loaded(server, count - first, lambda number: _creation(first + number), 201)
 
 
@@ -45,7 +46,7 @@ async def _list_ms(server: Server, query: str, items: int) -> float:
 
 
 async def _longest_wait_ms(server: Server) -> float:
-    """Of a client that gets one object again and again, while another one lists all."""
+    """Return the worst latency of repeated GETs while another client lists all objects."""
     lister, other = [await Connection.open(server.port, server.tls) for _ in range(2)]
     listing, longest = asyncio.ensure_future(lister.ask(request_of("GET", EVERYWHERE))), 0.0
     while not listing.done():
@@ -66,8 +67,8 @@ async def _write_us(server: Server, count: int) -> float:
         await stream.get()  # the headers
     used = server.cpu_s
     for _ in range(REPEATS):
-        await writer.ask(_creation(server.made))
-        server.made += 1
+        await writer.ask(_creation(server.created))
+        server.created += 1
         for stream in streams:
             await stream.get()
     used = server.cpu_s - used
@@ -76,25 +77,27 @@ async def _write_us(server: Server, count: int) -> float:
     return used / REPEATS * 1e6
 
 
-def _row(what: str, value: float, floor: float, unit: str, reach: float) -> Figure:
-    return Figure(what, value, unit, "floor", floor, f"≤ {reach:g} {unit}", value <= reach)
+def _row(label: str, value: float, floor: float, unit: str, reach: float) -> Figure:
+    return Figure(label, value, unit, "floor", floor, f"≤ {reach:g} {unit}", value <= reach)
 
 
 async def _run() -> list[Figure]:
     figures = []
     async with member_and_floor() as (member, bare):
         for count in WATCHERS:
-            ours, floor = [(await _write_us(one, count) - await _write_us(one, 0)) / count for one in (member, bare)]
+            ours, floor = [
+                (await _write_us(server, count) - await _write_us(server, 0)) / count for server in (member, bare)
+            ]
             figures.append(_row(f"a write at {count:,} watchers: CPU a watcher", ours, floor, "µs", 25))
         await _fill(bare, 2 * PAGE)
         for count in OBJECTS:
             await _fill(member, count)
-            for what, query, items, reach in (
+            for label, query, items, reach in (
                 (f"{PAGE} by a label that half have", f"limit={PAGE}&labelSelector=half%3D1", PAGE, 4),
                 ("one by name, in all namespaces", "fieldSelector=metadata.name%3Dread-77", 1, 1),
             ):
                 ours, floor = await _list_ms(member, query, items), await _list_ms(bare, f"limit={items}", items)
-                figures.append(_row(f"of {count:,}, {what}: CPU", ours, floor, "ms", reach))
+                figures.append(_row(f"of {count:,}, {label}: CPU", ours, floor, "ms", reach))
             figures.append(
                 Figure(f"all {count:,} are listed: others wait at most", await _longest_wait_ms(member), "ms")
             )

@@ -38,7 +38,7 @@ def config_map(name: str) -> bytes:
 
 
 def _new(server: Server, count: int) -> Callable[[int], bytes]:
-    first, server.made = server.made, server.made + count
+    first, server.created = server.created, server.created + count
     return lambda number: request_of("POST", NAMESPACE, config_map(f"bench-{first + number}"))
 
 
@@ -57,18 +57,18 @@ async def measure(server: Server, pad: int = 0) -> None:
     server.note("create cost", (server.cpu_s - used) / CREATES * 1e6)
     server.note("creates/s", rate)
     server.note("create p99", times[int(len(times) * 0.99)])
-    names = [f"bench-{number}" for number in range(server.made)]
+    names = [f"bench-{number}" for number in range(server.created)]
     used = server.cpu_s
     rate, _ = await loaded(
         server, GETS, lambda number: request_of("GET", f"{NAMESPACE}/{names[number % len(names)]}"), 200
     )
     server.note("gets/s", rate)
     server.note("get cost", (server.cpu_s - used) / GETS * 1e6)
-    one = await Connection.open(server.port, server.tls)
+    connection = await Connection.open(server.port, server.tls)
     times, used = [], server.cpu_s
     for _ in range(LISTS):
         begin = CLOCK.monotonic()
-        status, body = await one.ask(request_of("GET", f"{NAMESPACE}?limit={LISTED}&pad={pad}"))
+        status, body = await connection.ask(request_of("GET", f"{NAMESPACE}?limit={LISTED}&pad={pad}"))
         times.append((CLOCK.monotonic() - begin) * 1e3)
         assert status == 200, body[:300]
     server.note("list", statistics.median(times))
@@ -79,13 +79,13 @@ async def measure(server: Server, pad: int = 0) -> None:
     for number in range(SINGLE):
         request = make(number)
         begin = CLOCK.monotonic()
-        status, body = await one.ask(request)
+        status, body = await connection.ask(request)
         times.append((CLOCK.monotonic() - begin) * 1e3)
         assert status == 201, body[:300]
     times.sort()
     server.note("one p50", times[len(times) // 2])
     server.note("one p99", times[int(len(times) * 0.99)])
-    one.close()
+    connection.close()
     await _events(server)
 
 
@@ -102,7 +102,7 @@ async def _events(server: Server) -> None:
     times = []
     for number in range(SINGLE):
         request = make(number)
-        name = f'"name":"bench-{server.made - SINGLE + number}"'.encode()
+        name = f'"name":"bench-{server.created - SINGLE + number}"'.encode()
         begin = CLOCK.monotonic()
         answered = writer.ask(request)
         received, seen = b"", begin
@@ -130,21 +130,21 @@ async def _run() -> list[Figure]:
 
 
 def _figures(member: Server, bare: Server, at_rest: float, spun: float) -> list[Figure]:
-    def row(what: str, key: str, unit: str, reach: float, *, more: bool = False) -> Figure:
+    def row(label: str, key: str, unit: str, reach: float, *, higher_is_better: bool = False) -> Figure:
         value = member.median(key)
-        good = value >= reach if more else value <= reach
-        sign = "≥" if more else "≤"
-        return Figure(f"rest: {what}", value, unit, "floor", bare.median(key), f"{sign} {reach:g} {unit}", good)
+        good = value >= reach if higher_is_better else value <= reach
+        sign = "≥" if higher_is_better else "≤"
+        return Figure(f"rest: {label}", value, unit, "floor", bare.median(key), f"{sign} {reach:g} {unit}", good)
 
-    def cost(what: str, limit: float) -> Figure:
-        ours, floor = member.median(f"{what} cost"), bare.median(f"{what} cost")
-        return at_most(f"rest: processor time of a {what}", ours, "µs", limit, beside="floor", beside_value=floor)
+    def cost(label: str, limit: float) -> Figure:
+        ours, floor = member.median(f"{label} cost"), bare.median(f"{label} cost")
+        return at_most(f"rest: processor time of a {label}", ours, "µs", limit, beside="floor", beside_value=floor)
 
     return [
         Figure("rest: gauge, a fixed spin of both cores", spun, "s"),
-        row("ConfigMap creates, 16 connections", "creates/s", "/s", 4_000, more=True),
+        row("ConfigMap creates, 16 connections", "creates/s", "/s", 4_000, higher_is_better=True),
         row("… p99", "create p99", "ms", 12),
-        row("gets, 16 connections", "gets/s", "/s", 10_000, more=True),
+        row("gets, 16 connections", "gets/s", "/s", 10_000, higher_is_better=True),
         row(f"list of {LISTED} ConfigMaps ({member.median('list MB'):.1f} MB), one client", "list", "ms", 4),
         row("create, one client, p50", "one p50", "ms", 0.8),
         row("… p99", "one p99", "ms", 2.5),
@@ -159,6 +159,5 @@ def _figures(member: Server, bare: Server, at_rest: float, spun: float) -> list[
 
 
 def run() -> list[Figure]:
-    """The rows."""
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         return runner.run(_run())

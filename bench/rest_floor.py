@@ -27,9 +27,9 @@ class Floor:
         """POST stores; GET returns, lists or watches. A list has `pad` spaces between its items."""
         if request.method == "POST":
             body = await request.read()
-            found = _NAME.search(body)
-            assert found is not None
-            self._documents[found[1].decode()] = body
+            match = _NAME.search(body)
+            assert match is not None
+            self._documents[match[1].decode()] = body
             for queue in self._watchers:
                 queue.put_nowait(b'{"type":"ADDED","object":%b}\n' % body)
             return web.Response(body=body, status=201, content_type="application/json")

@@ -59,8 +59,8 @@ class Connection(asyncio.Protocol):
             if end < 0:
                 return
             head = self._buffer[:end].lower()
-            at = head.find(b"content-length: ")
-            length = int(head[at + 16 :].split(b"\r", 1)[0]) if at >= 0 else 0
+            position = head.find(b"content-length: ")
+            length = int(head[position + 16 :].split(b"\r", 1)[0]) if position >= 0 else 0
             self._head, self._need = end + 4, end + 4 + length
         if len(self._buffer) >= self._need:
             answer = int(self._buffer[9:12]), bytes(memoryview(self._buffer)[self._head : self._need])
@@ -76,7 +76,7 @@ class Connection(asyncio.Protocol):
         return self._waiting
 
     def follow(self, request: bytes) -> asyncio.Queue[tuple[float, bytes]]:
-        """Send a request whose answer does not end: what comes goes to `lines`."""
+        """Send a streaming request. The received data goes to `lines`."""
         self.lines = asyncio.Queue()
         self._transport.write(request)
         return self.lines
@@ -103,14 +103,14 @@ class Server:
     tls: ssl.SSLContext
     process: subprocess.Popen[bytes]
     prefix: str = ""
-    made: int = 0
-    found: dict[str, list[float]] = field(default_factory=dict)
+    created: int = 0
+    samples: dict[str, list[float]] = field(default_factory=dict)
 
-    def note(self, what: str, value: float) -> None:
-        self.found.setdefault(what, []).append(value)
+    def note(self, metric: str, value: float) -> None:
+        self.samples.setdefault(metric, []).append(value)
 
-    def median(self, what: str) -> float:
-        return statistics.median(self.found[what])
+    def median(self, metric: str) -> float:
+        return statistics.median(self.samples[metric])
 
     @property
     def memory(self) -> float:
@@ -138,10 +138,10 @@ async def loaded(server: Endpoint, total: int, make: Callable[[int], bytes], sta
     async def work(connection: Connection) -> None:
         for request in requests:
             begin = CLOCK.monotonic()
-            got, body = await connection.ask(request)
+            actual_status, body = await connection.ask(request)
             times.append((CLOCK.monotonic() - begin) * 1e3)
-            if got != status:
-                raise RuntimeError(f"{got}: {body[:300]!r}")
+            if actual_status != status:
+                raise RuntimeError(f"{actual_status}: {body[:300]!r}")
 
     begin = CLOCK.monotonic()
     await asyncio.gather(*(work(connection) for connection in connections))
@@ -153,11 +153,11 @@ async def loaded(server: Endpoint, total: int, make: Callable[[int], bytes], sta
 
 def _free_ports(count: int) -> list[int]:
     sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
+    for sock in sockets:
+        sock.bind(("127.0.0.1", 0))
+    ports = [sock.getsockname()[1] for sock in sockets]
+    for sock in sockets:
+        sock.close()
     return ports
 
 
@@ -189,7 +189,7 @@ async def _started(argv: list[str], port: int, tls: ssl.SSLContext, log: Path, p
 
 @asynccontextmanager
 async def member_and_floor() -> AsyncIterator[tuple[Server, Server]]:
-    """Both, empty, and gone afterwards."""
+    """Run an empty member and the baseline server, and remove both afterwards."""
     folder = Path(tempfile.mkdtemp(prefix="steersman-bench-"))
     try:
         files.create_ca(folder / "ca", CLOCK)

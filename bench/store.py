@@ -54,48 +54,48 @@ async def _rate(clients: int, work: Callable[[int], Awaitable[Any]]) -> float:
     return done / (CLOCK.monotonic() - begin)
 
 
-async def _loads(cluster: Cluster, channels: list[grpc.aio.Channel], found: Results) -> None:
+async def _loads(cluster: Cluster, channels: list[grpc.aio.Channel], results: Results) -> None:
     puts = [cluster.method(channel, "put") for channel in channels]
     gets = [cluster.method(channel, "get") for channel in channels]
     await puts[0](cluster.put("seed"))
     for clients in PUT_CLIENTS:
-        found[f"puts {clients}"] = await _rate(clients, lambda n: puts[n % NODES](cluster.put(fresh("put"))))
-    wanted = cluster.get("seed")
-    found["gets"] = await _rate(CLIENTS, lambda n: gets[n % NODES](wanted))
+        results[f"puts {clients}"] = await _rate(clients, lambda n: puts[n % NODES](cluster.put(fresh("put"))))
+    request = cluster.get("seed")
+    results["gets"] = await _rate(CLIENTS, lambda n: gets[n % NODES](request))
     if isinstance(cluster, Ours):
         batches = [cluster.method(channel, "batch") for channel in channels]
 
         async def batched(number: int) -> None:
             await batches[number % NODES](cluster.batch([fresh("batch") for _ in range(BATCH)]))
 
-        found["batched"] = BATCH * await _rate(CLIENTS, batched)
+        results["batched"] = BATCH * await _rate(CLIENTS, batched)
 
 
-async def _list(cluster: Cluster, channels: list[grpc.aio.Channel], found: Results) -> None:
-    """Of the objects that the loads have left, in ms: the first page, and the first `LISTED` whole."""
+async def _list(cluster: Cluster, channels: list[grpc.aio.Channel], results: Results) -> None:
+    """Measure the ms to list the first page, and the first `LISTED` objects, of those that the loads created."""
     for name, limit in (("page", PAGE), ("list", LISTED)):
         times = []
         for _ in range(LIST_ROUNDS):
             begin = CLOCK.monotonic()
             await cluster.method(channels[0], "list")(cluster.list(limit))
             times.append((CLOCK.monotonic() - begin) * 1000)
-        found[name] = median(times)
+        results[name] = median(times)
 
 
-async def _watch(cluster: Cluster, channels: list[grpc.aio.Channel], found: Results) -> None:
+async def _watch(cluster: Cluster, channels: list[grpc.aio.Channel], results: Results) -> None:
     """99th percentile of ms from a write's start until each of many watchers has it."""
     latencies: list[float] = []
     written = 0.0
-    standing = 0
+    established = 0
     seen = 0
     progress = asyncio.Event()
 
     async def watcher(number: int) -> None:
-        nonlocal standing, seen
+        nonlocal established, seen
         first = True
         async for _ in cluster.watch(channels[number % NODES]):
             if first:
-                standing, first = standing + 1, False
+                established, first = established + 1, False
             else:
                 latencies.append((CLOCK.monotonic() - written) * 1000)
                 seen += 1
@@ -109,7 +109,7 @@ async def _watch(cluster: Cluster, channels: list[grpc.aio.Channel], found: Resu
     watchers = [asyncio.ensure_future(watcher(number)) for number in range(WATCHERS)]
     try:
         async with asyncio.timeout(120):
-            await until(lambda: standing == WATCHERS)
+            await until(lambda: established == WATCHERS)
             put = cluster.method(channels[0], "put")
             for number in range(-1, WATCHED_WRITES):
                 seen, written = 0, CLOCK.monotonic()
@@ -121,10 +121,10 @@ async def _watch(cluster: Cluster, channels: list[grpc.aio.Channel], found: Resu
         for task in watchers:
             task.cancel()
         await asyncio.gather(*watchers, return_exceptions=True)
-    found["watch"] = statistics.quantiles(latencies, n=100)[98]
+    results["watch"] = statistics.quantiles(latencies, n=100)[98]
 
 
-async def _failover(cluster: Cluster, found: Results) -> None:
+async def _failover(cluster: Cluster, results: Results) -> None:
     """Seconds from kill -9 of the leader to the next acknowledged write, sent to a surviving member."""
     times = []
     for _ in range(FAILOVERS):
@@ -143,10 +143,10 @@ async def _failover(cluster: Cluster, found: Results) -> None:
             times.append(CLOCK.monotonic() - begin)
         cluster.start(leader)
         await cluster.serving(leader)
-    found["failover"] = median(times)
+    results["failover"] = median(times)
 
 
-async def _fill_and_restart(cluster: Ours, found: Results) -> None:
+async def _fill_and_restart(cluster: Ours, results: Results) -> None:
     """Memory with many objects, and how long a member and all members take to serve them again after kill -9."""
     async with cluster.channel(await cluster.leader()) as channel:
         batch = cluster.method(channel, "batch")
@@ -154,21 +154,21 @@ async def _fill_and_restart(cluster: Ours, found: Results) -> None:
             await asyncio.gather(
                 *(batch(cluster.batch([fresh("stored") for _ in range(STORED_BATCH)])) for _ in range(4))
             )
-    found["memory"] = max(cluster.memory_mb(member) for member in cluster.processes)
+    results["memory"] = max(cluster.memory_mb(member) for member in cluster.processes)
     follower = (await cluster.leader() + 1) % NODES
     cluster.kill(follower)
     begin = CLOCK.monotonic()
     cluster.start(follower)
     await cluster.serving(follower)
-    found["restart"] = CLOCK.monotonic() - begin
+    results["restart"] = CLOCK.monotonic() - begin
     cluster.stop()
     begin = CLOCK.monotonic()
     for member in range(NODES):
         cluster.start(member)
     for member in range(NODES):
         await cluster.serving(member)
-    found["restart all"] = CLOCK.monotonic() - begin
-    found["memory again"] = max(cluster.memory_mb(member) for member in cluster.processes)
+    results["restart all"] = CLOCK.monotonic() - begin
+    results["memory again"] = max(cluster.memory_mb(member) for member in cluster.processes)
 
 
 async def _started(cluster: Cluster) -> None:
@@ -180,7 +180,7 @@ async def _started(cluster: Cluster) -> None:
 
 
 async def _measure(kind: type[Cluster]) -> Results:
-    found: Results = {}
+    results: Results = {}
     for parts in (("loads",), ("failover",), ("fill",)):
         if parts == ("fill",) and kind is not Ours:
             continue
@@ -190,36 +190,38 @@ async def _measure(kind: type[Cluster]) -> Results:
                 await _started(cluster)
                 if parts == ("loads",):
                     channels = [cluster.channel(member) for member in range(NODES)]
-                    await _loads(cluster, channels, found)
-                    await _list(cluster, channels, found)
-                    await _watch(cluster, channels, found)
+                    await _loads(cluster, channels, results)
+                    await _list(cluster, channels, results)
+                    await _watch(cluster, channels, results)
                     for channel in channels:
                         await channel.close()
                 elif parts == ("failover",):
-                    await _failover(cluster, found)
+                    await _failover(cluster, results)
                 elif isinstance(cluster, Ours):
-                    await _fill_and_restart(cluster, found)
+                    await _fill_and_restart(cluster, results)
             finally:
                 cluster.stop()
-    return found
+    return results
 
 
 def _run(kind: type[Cluster]) -> Results:
     return asyncio.run(_measure(kind))
 
 
-def _beside(what: str, unit: str, ours: float, etcd: float, *, least: float = 0.0, most: float = 0.0) -> Figure:
-    """A row beside etcd's, whose ratio is to be at least or at most so much (0: only printed)."""
+def _beside(
+    label: str, unit: str, ours: float, etcd: float, *, min_ratio: float = 0.0, max_ratio: float = 0.0
+) -> Figure:
+    """Return a row that compares with etcd. A ratio limit of 0 is not checked."""
     ratio = ours / etcd
-    if least:
-        return Figure(what, ours, unit, "etcd", etcd, f"≥ {least:g} ×", ratio >= least)
-    if most:
-        return Figure(what, ours, unit, "etcd", etcd, f"≤ {most:g} ×", ratio <= most)
-    return Figure(what, ours, unit, "etcd", etcd)
+    if min_ratio:
+        return Figure(label, ours, unit, "etcd", etcd, f"≥ {min_ratio:g} ×", ratio >= min_ratio)
+    if max_ratio:
+        return Figure(label, ours, unit, "etcd", etcd, f"≤ {max_ratio:g} ×", ratio <= max_ratio)
+    return Figure(label, ours, unit, "etcd", etcd)
 
 
-def _at_most(what: str, unit: str, value: float, limit: float) -> Figure:
-    return Figure(what, value, unit, reach=f"≤ {limit:g} {unit}", good=value <= limit)
+def _at_most(label: str, unit: str, value: float, limit: float) -> Figure:
+    return Figure(label, value, unit, reach=f"≤ {limit:g} {unit}", good=value <= limit)
 
 
 def run() -> list[Figure]:
@@ -235,16 +237,20 @@ def run() -> list[Figure]:
                 "1/s",
                 ours[f"puts {clients}"],
                 etcd[f"puts {clients}"],
-                least=0.5 * (clients == 64),
+                min_ratio=0.5 * (clients == 64),
             )
         )
     figures += [
-        _beside(f"puts/s, {CLIENTS} clients, {BATCH} in a call", "1/s", ours["batched"], etcd["puts 64"], least=1.0),
-        _beside(f"linearizable gets/s, {CLIENTS} clients, any member", "1/s", ours["gets"], etcd["gets"], least=0.5),
-        _beside(f"list: the first page of {PAGE}", "ms", ours["page"], etcd["page"], most=1.0),
-        _beside(f"list: {LISTED} objects of 1 KB whole", "ms", ours["list"], etcd["list"], most=1.0),
+        _beside(
+            f"puts/s, {CLIENTS} clients, {BATCH} in a call", "1/s", ours["batched"], etcd["puts 64"], min_ratio=1.0
+        ),
+        _beside(
+            f"linearizable gets/s, {CLIENTS} clients, any member", "1/s", ours["gets"], etcd["gets"], min_ratio=0.5
+        ),
+        _beside(f"list: the first page of {PAGE}", "ms", ours["page"], etcd["page"], max_ratio=1.0),
+        _beside(f"list: {LISTED} objects of 1 KB whole", "ms", ours["list"], etcd["list"], max_ratio=1.0),
         _beside(f"one write seen by {WATCHERS} watchers, p99", "ms", ours["watch"], etcd["watch"]),
-        _beside("leader killed to next acknowledged write", "s", ours["failover"], etcd["failover"], most=1.0),
+        _beside("leader killed to next acknowledged write", "s", ours["failover"], etcd["failover"], max_ratio=1.0),
         _at_most(f"restart of a member with {STORED} objects, to serving", "s", ours["restart"], 3.0),
         Figure("  of all three at once", ours["restart all"], "s"),
         _at_most(f"memory of a member with {STORED} objects of 1 KB", "MB", ours["memory"], 400.0),

@@ -20,7 +20,7 @@ CHUNK: Final = 1 << 20
 CHUNKS: Final = 128
 RECORD: Final = 8192  # a database's page
 COMMITS: Final = 100
-SHARE: Final = 0.8  # of the directory's speed counts as equal: rounds of the same directory differ by more
+MIN_RATIO: Final = 0.8  # of the directory's speed counts as equal: rounds of the same directory differ by more
 
 
 def _large(folder: Path) -> float:
@@ -30,9 +30,9 @@ def _large(folder: Path) -> float:
         for _ in range(CHUNKS):
             file.write(data)
         os.fdatasync(file)
-    taken = CLOCK.monotonic() - begun
+    elapsed = CLOCK.monotonic() - begun
     (folder / "large").unlink()
-    return CHUNK * CHUNKS / taken / 1e6
+    return CHUNK * CHUNKS / elapsed / 1e6
 
 
 def _commits(folder: Path, *, grows: bool) -> float:
@@ -63,26 +63,28 @@ def run() -> list[Figure]:
         }
         volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1"}, "spec": spec})
         mounted = provisioned.prepare(volume, folder / "notes")
-        found: dict[str, list[tuple[float, float]]] = {key: [] for key, *_ in ROWS}
+        samples: dict[str, list[tuple[float, float]]] = {key: [] for key, *_ in ROWS}
         try:
             for _ in range(ROUNDS):
-                found["large"].append((_large(mounted), _large(folder)))
+                samples["large"].append((_large(mounted), _large(folder)))
                 for key, grows in (("commits", False), ("appends", True)):
-                    found[key].append((_commits(mounted, grows=grows), _commits(folder, grows=grows)))
+                    samples[key].append((_commits(mounted, grows=grows), _commits(folder, grows=grows)))
         finally:
             provisioned.delete(volume, folder / "notes")
-    return [_row(f"a local volume: {what}", unit, found[key], share) for key, what, unit, share in ROWS]
+    return [_row(f"a local volume: {label}", unit, samples[key], min_ratio) for key, label, unit, min_ratio in ROWS]
 
 
-ROWS: Final = (  # the last: what share of the directory's speed is to be reached
-    ("large", "a large file", "MB/s", SHARE),
-    ("commits", "records of 8 KB over older ones, each synced", "/s", SHARE),
+ROWS: Final = (  # the last column is the minimum speed relative to the directory
+    ("large", "a large file", "MB/s", MIN_RATIO),
+    ("commits", "records of 8 KB over older ones, each synced", "/s", MIN_RATIO),
     ("appends", "the same at the end of a file", "/s", None),  # two file systems have to note that it grew
 )
 
 
-def _row(what: str, unit: str, pairs: list[tuple[float, float]], share: float | None) -> Figure:
+def _row(label: str, unit: str, pairs: list[tuple[float, float]], min_ratio: float | None) -> Figure:
     volume, directory = (median(column) for column in zip(*pairs, strict=True))
-    if share is None:
-        return Figure(what, volume, unit, "the directory", directory)
-    return Figure(what, volume, unit, "the directory", directory, f"≥ {share:g} ×", volume >= share * directory)
+    if min_ratio is None:
+        return Figure(label, volume, unit, "the directory", directory)
+    return Figure(
+        label, volume, unit, "the directory", directory, f"≥ {min_ratio:g} ×", volume >= min_ratio * directory
+    )

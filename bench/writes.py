@@ -35,11 +35,11 @@ Write = Callable[[int], Awaitable[None]]
 
 
 async def _load(clients: int, write: Write) -> tuple[float, float]:
-    """Writes per second and the 99th percentile of their latency in ms, of so many clients one after another each."""
+    """Return the writes per second and the p99 latency in ms, for clients that each write sequentially."""
     latencies: list[float] = []
     end = CLOCK.monotonic() + SECONDS
 
-    async def one(client: int) -> None:
+    async def run_client(client: int) -> None:
         number = 0
         while CLOCK.monotonic() < end:
             begin = CLOCK.monotonic()
@@ -48,7 +48,7 @@ async def _load(clients: int, write: Write) -> tuple[float, float]:
             number += 1
 
     begin = CLOCK.monotonic()
-    await asyncio.gather(*(one(i) for i in range(clients)))
+    await asyncio.gather(*(run_client(i) for i in range(clients)))
     rate = len(latencies) / (CLOCK.monotonic() - begin)
     return rate, statistics.quantiles(latencies, n=100)[98] * 1000
 
@@ -58,7 +58,7 @@ def _ours(directory: str, namespace: str, members: list[str]) -> dict[int, tuple
     pki = Path(directory) / "pki"
 
     async def work() -> dict[int, tuple[float, float]]:
-        answers = {}
+        results = {}
         clients = [
             AsyncClient(GrpcTransport([member], credentials(pki / "ca.crt", pki / "admin.crt", pki / "admin.key")))
             for member in members
@@ -74,10 +74,10 @@ def _ours(directory: str, namespace: str, members: list[str]) -> dict[int, tuple
                 }
                 await clients[number // 1_000_000 % len(clients)].create(document)
 
-            answers[count] = await _load(count, write)
+            results[count] = await _load(count, write)
         for client in clients:
             await client.close()
-        return answers
+        return results
 
     return asyncio.run(work())
 
@@ -98,25 +98,25 @@ def _put_request(key: bytes, value: bytes) -> bytes:
 
 def _etcd(pki: Path, ports: list[int]) -> dict[int, tuple[float, float]]:
     async def work() -> dict[int, tuple[float, float]]:
-        made = credentials(pki / "ca.crt", pki / "admin.crt", pki / "admin.key")
-        channels = [grpc.aio.secure_channel(f"127.0.0.1:{port}", made) for port in ports]
+        tls = credentials(pki / "ca.crt", pki / "admin.crt", pki / "admin.key")
+        channels = [grpc.aio.secure_channel(f"127.0.0.1:{port}", tls) for port in ports]
         puts = [
             channel.unary_unary(
                 "/etcdserverpb.KV/Put", request_serializer=lambda pair: _put_request(*pair), response_deserializer=bytes
             )
             for channel in channels
         ]
-        answers = {}
+        results = {}
         for count in (WARM_UP, *CLIENTS):
 
             async def write(number: int, count: int = count) -> None:
                 key = f"/core/configmaps/default/w-{count}-{number}".encode()
                 await puts[number // 1_000_000 % len(puts)]((key, VALUE.encode()))
 
-            answers[count] = await _load(count, write)
+            results[count] = await _load(count, write)
         for channel in channels:
             await channel.close()
-        return answers
+        return results
 
     return asyncio.run(work())
 
@@ -174,7 +174,7 @@ def _start_floors(_directory: Path, pki: Path) -> tuple[list[subprocess.Popen[by
 
 
 def _measure_puts(*, etcd: bool) -> dict[int, tuple[float, float]]:
-    """Of etcd, or of the floor."""
+    """Measure writes against etcd, or else against the baseline gRPC servers."""
     if shutil.which("etcd") is None:
         raise RuntimeError("etcd is missing: scripts/setup --dev installs it")
     with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
