@@ -44,7 +44,7 @@ CORES = "none"
 
 
 def number(title: str, query: str, unit: str = COUNT, *, bad: float | None = None, good: float | None = None) -> Panel:
-    """One value, now. Red from `bad` on; or red below `good`."""
+    """Build a stat panel that turns red at or above `bad`, or else below `good`."""
     steps = [Threshold(value=None, color="green")]
     if bad is not None:
         steps.append(Threshold(value=bad, color="red"))
@@ -65,7 +65,7 @@ def number(title: str, query: str, unit: str = COUNT, *, bad: float | None = Non
 def graph(
     title: str, queries: Mapping[str, str], unit: str = COUNT, description: str = "", *, stacked: bool = False
 ) -> Panel:
-    """Lines over time; `stacked`, where their sum means something. `description` appear under the panel's (i)."""
+    """Build a time series panel from queries keyed by legend. `description` is shown as the panel's tooltip."""
     panel = (
         timeseries.Panel()
         .title(title)
@@ -84,8 +84,8 @@ def graph(
         panel.description(description)
     if stacked:
         panel.stacking(looks.StackingConfig().mode(StackingMode.NORMAL))
-    for place, (legend, query) in enumerate(queries.items()):
-        panel.with_target(_query(query, legend, chr(ord("A") + place)))
+    for position, (legend, query) in enumerate(queries.items()):
+        panel.with_target(_query(query, legend, chr(ord("A") + position)))
     return panel
 
 
@@ -104,9 +104,9 @@ def rate(counter: str, *by: str, where: str = "") -> str:
     return f"sum by ({', '.join(by)}) (rate({counter}{{{where}}}[$__rate_interval]))"
 
 
-def unless_none(query: str, there: str) -> str:
-    """Query a series that a proxy exports only after its first event: 0 for each series of `there` that lacks it."""
-    return f"{query} or 0 * {there}"
+def unless_none(query: str, reference: str) -> str:
+    """Default to 0 for each series of `reference` that `query` lacks. Envoy exports some only after a first event."""
+    return f"{query} or 0 * {reference}"
 
 
 IN_NS: Final = 'namespace=~"$namespace"'
@@ -522,7 +522,7 @@ BOARDS: Final[tuple[tuple[str, str, Mapping[str, str], Sequence[Panel]], ...]] =
 
 def board(name: str, title: str, variables: Mapping[str, str], panels: Sequence[Panel]) -> dict[str, Any]:
     """A dashboard's document."""
-    made = (
+    builder = (
         dashboard.Dashboard(f"Steersman / {title}")
         .uid(f"steersman-{name}")
         .tags(["steersman"])
@@ -538,24 +538,24 @@ def board(name: str, title: str, variables: Mapping[str, str], panels: Sequence[
         )
     )
     for variable, query in variables.items():
-        every = VariableOption(text="All", value="$__all", selected=True)
-        made.with_variable(
+        all_option = VariableOption(text="All", value="$__all", selected=True)
+        builder.with_variable(
             dashboard.QueryVariable(variable)
             .datasource(SOURCE)
             .query(query)
             .include_all(True)
             .multi(True)
             .all_value(".*")
-            .current(every)
+            .current(all_option)
             .refresh(VariableRefresh.ON_TIME_RANGE_CHANGED)
         )
     numbers = [panel for panel in panels if isinstance(panel, stat.Panel)]
-    for place, panel in enumerate(panels, start=1):
+    for position, panel in enumerate(panels, start=1):
         if panel in numbers:
             panel.span(24 // len(numbers))  # one row of them, above all graphs
-        made.with_panel(panel.id(place))
-    found: dict[str, Any] = json.loads(json.dumps(made.build(), cls=JSONEncoder))
-    return found
+        builder.with_panel(panel.id(position))
+    document: dict[str, Any] = json.loads(json.dumps(builder.build(), cls=JSONEncoder))
+    return document
 
 
 def files() -> dict[str, str]:
