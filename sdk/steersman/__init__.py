@@ -9,7 +9,7 @@ from importlib import import_module
 
 from steersman import _moved
 
-TYPE_CHECKING = False  # as type checkers know it; `typing` itself takes its time, too
+TYPE_CHECKING = False  # type checkers recognize this name, and importing `typing` is slow
 if TYPE_CHECKING:
     from typing import Any
 
@@ -28,5 +28,5 @@ _MODULES = {"ApiError": "errors", "Cause": "errors", "Cache": "cache", "Client":
 def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    found = globals()[name] = getattr(import_module(f"{__name__}.{_MODULES.get(name, 'client')}"), name)
-    return found
+    value = globals()[name] = getattr(import_module(f"{__name__}.{_MODULES.get(name, 'client')}"), name)
+    return value

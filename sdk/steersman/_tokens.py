@@ -133,7 +133,7 @@ class ExecPlugin(TokenSource):
         info = json.dumps({"kind": "ExecCredential", "apiVersion": self._version, "spec": spec})
         variables = {str(entry.get("name")): str(entry.get("value") or "") for entry in self._spec.get("env") or ()}
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 [self._command, *map(str, self._spec.get("args") or ())],
                 env={**os.environ, **variables, "KUBERNETES_EXEC_INFO": info},
                 stdin=None if interactive else subprocess.DEVNULL,  # the plug-in must not consume `apply -f -`
@@ -143,9 +143,9 @@ class ExecPlugin(TokenSource):
         except OSError as error:
             hint = f"\n{self._spec['installHint']}" if self._spec.get("installHint") else ""
             raise LoginError(f"cannot run the exec plug-in {self._command}: {error.strerror}{hint}") from None
-        if done.returncode:
-            raise LoginError(f"the exec plug-in {self._command} failed with exit code {done.returncode}")
-        return self._credential_in(done.stdout)
+        if result.returncode:
+            raise LoginError(f"the exec plug-in {self._command} failed with exit code {result.returncode}")
+        return self._credential_in(result.stdout)
 
     def _credential_in(self, output: bytes) -> Credential:
         """Parse the plug-in's output. Errors never quote it, because it may contain a secret."""

@@ -10,11 +10,11 @@ class Finding(View, frozen=True):
     """One piece of evidence, with its own causes.
 
     Attributes:
-        text: as people read it.
-        object: what it is about, if that is another object: "node/node-1", or "pod/web" of the answer's namespace.
-        time: when it happened, RFC 3339.
-        revision: of a write: `steer history` and `steer undo` know it by that.
-        findings: what led to it.
+        text: a human-readable description.
+        object: the related object, if it is not the answer's own: "node/node-1", or "pod/web" in the same namespace.
+        time: when it happened, in RFC 3339.
+        revision: for a write, the revision to pass to `steer history` or `steer undo`.
+        findings: the causes of this finding.
     """
 
     text: str
@@ -36,16 +36,16 @@ class Answer(View, frozen=True):
     """An explanation of an object's state: the cause, the remedy and the evidence.
 
     Attributes:
-        state: "wrong" (it will not fix itself), "waiting" (something is in progress), "fine", "gone", or "unknown": the
-            answer then says what was looked at.
-        answer: one sentence with the cause and what to do.
-        cause, remedy: its parts; empty where there is none.
-        findings: what it rests on.
-        looked_at: the kinds that were read for it.
-        hidden: the kinds that would have been, had the caller the right to read them.
-        log: where the cause is in a container's own words.
-        revision, time: the state that it is about.
-        undecided: the data does not decide, so a cause is only a symptom. The findings say what was ruled out.
+        state: "wrong" (it will not fix itself), "waiting" (something is in progress), "fine", "gone", or "unknown" (the
+            answer then says what was checked).
+        answer: one sentence with the cause and the remedy.
+        cause, remedy: the two parts of `answer`. Either may be empty.
+        findings: the evidence.
+        looked_at: the kinds that were read.
+        hidden: the relevant kinds that the caller may not read.
+        log: the container log that shows the cause.
+        revision, time: the point in the cluster's history that the answer describes.
+        undecided: the evidence is inconclusive, so `cause` is only a symptom. The findings say what was ruled out.
     """
 
     object: ObjectReference

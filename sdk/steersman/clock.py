@@ -1,8 +1,7 @@
 """Injectable sources of time and randomness.
 
-Decisions are pure functions of the log; code that decides is handed the time and never reads it. This module is the
-only place that touches the machine's clocks and entropy (a lint rule holds everyone else to that), so that tests and
-the simulator can put their own in its place.
+Decisions are pure functions of the log, so they take the time as an argument. Only this module reads the machine's clocks
+and random numbers, which a lint rule enforces. Tests and the simulator can therefore substitute their own sources.
 """
 
 from __future__ import annotations
@@ -73,13 +72,13 @@ class SystemEntropy:
     """The machine's random number generator."""
 
     def uid(self) -> str:
-        # As str(uuid.uuid4()), in a tenth of its time: every write takes one, and they need no secrecy.
+        # Ten times as fast as str(uuid.uuid4()). Every write needs a UID, and UIDs are not secret.
         text = f"{random.getrandbits(128):032x}"
         variant = "89ab"[int(text[16], 16) & 3]
         return f"{text[:8]}-{text[8:12]}-4{text[13:16]}-{variant}{text[17:20]}-{text[20:]}"
 
     def suffix(self, length: int = 5) -> str:
-        return "".join(random.choices(SUFFIX_ALPHABET, k=length))  # names need no secrecy, and each write takes one
+        return "".join(random.choices(SUFFIX_ALPHABET, k=length))  # a hot path, and names are not secret
 
     def token(self, length: int) -> str:
         return "".join(secrets.choice(TOKEN_ALPHABET) for _ in range(length))
@@ -143,9 +142,5 @@ def nanoseconds(moment: dt.datetime) -> int:
 
 
 def parse_time(text: str) -> dt.datetime:
-    """Read an RFC 3339 time.
-
-    Raises:
-        ValueError: it is not one.
-    """
+    """Parse an RFC 3339 time. Raises ValueError."""
     return dt.datetime.fromisoformat(text)

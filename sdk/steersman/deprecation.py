@@ -1,6 +1,6 @@
 """Old names that keep working, with a DeprecationWarning that names the new one.
 
-What a released version offers stays. When something gets a better name, the old one is kept beside it:
+Released names must keep working. After a rename, keep the old name beside the new name:
 
     class Client:
         def find(self, …): …
@@ -44,7 +44,7 @@ def renamed_parameters(**names: str) -> Callable[[Callable[P, R]], Callable[P, R
     """Accept a function's parameters by their old names too, given as old="new"."""
 
     def decorate(function: Callable[P, R]) -> Callable[P, R]:
-        called = function.__qualname__
+        function_name = function.__qualname__
 
         @wraps(function)
         def call(*args: Any, **kwargs: Any) -> R:
@@ -52,23 +52,23 @@ def renamed_parameters(**names: str) -> Callable[[Callable[P, R]], Callable[P, R
                 if old not in kwargs:
                     continue
                 if new in kwargs:
-                    raise TypeError(f"{called}() got both {old} and {new}: pass only {new}")
-                _warn(f"the parameter {old} of {called}()", new)
+                    raise TypeError(f"{function_name}() got both {old} and {new}: pass only {new}")
+                _warn(f"the parameter {old} of {function_name}()", new)
                 kwargs[new] = kwargs.pop(old)
             return function(*args, **kwargs)
 
         signature = inspect.signature(function)
-        given = signature.parameters
-        taken = [given[new].replace(name=old, kind=inspect.Parameter.KEYWORD_ONLY) for old, new in names.items()]
-        all_of_them = sorted((*given.values(), *taken), key=lambda parameter: parameter.kind)
-        call.__signature__ = signature.replace(parameters=all_of_them)  # type: ignore[attr-defined]
+        current = signature.parameters
+        deprecated = [current[new].replace(name=old, kind=inspect.Parameter.KEYWORD_ONLY) for old, new in names.items()]
+        combined = sorted((*current.values(), *deprecated), key=lambda parameter: parameter.kind)
+        call.__signature__ = signature.replace(parameters=combined)  # type: ignore[attr-defined]
         return call
 
     return decorate
 
 
 class _RenamedNames:
-    """A module's `__getattr__`, which is asked for names that are not there."""
+    """A module's `__getattr__` that resolves old names."""
 
     def __init__(self, module: str, renamed: dict[str, str]) -> None:
         self.module = module

@@ -13,7 +13,7 @@ def framed(data: bytes) -> bytes:
 
 
 def write_frame(stream: IO[bytes], data: bytes) -> None:
-    """Write a frame, to be flushed. Raises OSError."""
+    """Write a frame. The caller must flush the stream. Raises OSError."""
     stream.write(len(data).to_bytes(LENGTH, "big"))
     stream.write(data)
 

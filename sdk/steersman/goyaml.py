@@ -17,9 +17,9 @@ import yaml
 from steersman.yamlfaults import BLANKS, CURLY_QUOTES, YamlTextError, explained
 
 _DEPTH_LIMIT: Final = 100  # levels of nesting, as many as the server accepts
-_ALIAS_LIMIT: Final = 3 << 20  # characters that aliases may add to a document: what one request may hold
+_ALIAS_LIMIT: Final = 3 << 20  # characters that aliases may add to a document: the size limit of a request
 _TAG: Final = "tag:yaml.org,2002:"
-_PLAIN: Final = ""  # the tag of what is not quoted: its value depends on the text
+_PLAIN: Final = ""  # the tag of unquoted scalars, whose type depends on their text
 MERGE: Final = f"{_TAG}merge"
 _STRING: Final = f"{_TAG}str"
 
@@ -71,11 +71,11 @@ def documents(text: str, repeated: list[str] | None = None) -> Iterator[Any]:
 
     Args:
         text: one document or several.
-        repeated: takes a note of each key that its mapping already has, whose last value then counts as in kubectl;
-            without it such a key is an error.
+        repeated: receives a warning for each duplicate key, and the last value wins, as in kubectl. Without this list,
+            a duplicate key is an error.
 
     Raises:
-        ValueError: it is not YAML, or holds what JSON cannot represent; the message names line, column and the fix.
+        ValueError: the text is not YAML, or JSON cannot represent it. The message gives the line, column and fix.
     """
     loader = Loader(text)
     try:
@@ -91,14 +91,14 @@ def documents(text: str, repeated: list[str] | None = None) -> Iterator[Any]:
 
 def load(text: str) -> Any:
     """Parse a YAML text with one document. An empty text gives None. Raises ValueError, as `documents` does."""
-    found = list(documents(text))
-    if len(found) > 1:
-        raise YamlTextError(f"expected one YAML document, found {len(found)} separated by ---")
-    return found[0] if found else None
+    values = list(documents(text))
+    if len(values) > 1:
+        raise YamlTextError(f"expected one YAML document, found {len(values)} separated by ---")
+    return values[0] if values else None
 
 
 def number(text: str) -> int | float:
-    """A number of JSON's form as Kubernetes keeps it: an integer where it has no fraction and fits 64 bits."""
+    """Parse a JSON number as Kubernetes does: as an integer if it has no fraction and fits in 64 bits."""
     value: int | float = int(text) if len(text) <= _MAX_INTEGER_LENGTH and text.lstrip("-").isdecimal() else float(text)
     if not math.isfinite(value):
         raise YamlTextError(f"the number {text[:_MAX_INTEGER_LENGTH]} is too large: quote it if it is a string")
@@ -118,7 +118,7 @@ def plain(text: str) -> Any:
 
 
 def _resolved(text: str) -> Any:
-    """The value as Go's library has it at first: what is written as a fraction is a float."""
+    """Resolve an unquoted scalar as Go's YAML library does, before whole floats become integers."""
     if text in _WORDS:
         return _WORDS[text]
     first = text[0]
@@ -126,9 +126,9 @@ def _resolved(text: str) -> Any:
         digits = text.replace("_", "")
     elif first in "+-0123456789":
         digits = text.replace("_", "")
-        if len(digits) <= _MAX_INTEGER_LENGTH and (found := _INTEGER.fullmatch(digits)):
-            sign, *bases = found.groups()
-            value = next(int(one, base) for one, base in zip(bases, _BASES, strict=True) if one)
+        if len(digits) <= _MAX_INTEGER_LENGTH and (match := _INTEGER.fullmatch(digits)):
+            sign, *groups = match.groups()
+            value = next(int(group, base) for group, base in zip(groups, _BASES, strict=True) if group)
             value = -value if sign == "-" else value
             if -(2**63) <= value < 2**64:
                 return value if value < 2**63 else float(value)
@@ -171,7 +171,7 @@ _TYPES_BY_TAG: Final[dict[str, Any]] = {
 
 
 def key(node: Any) -> str:
-    """The key that a node stands for: a string, as in JSON. Raises YamlTextError."""
+    """Convert a mapping's key to a string, as JSON requires. Raises YamlTextError."""
     if not isinstance(node, yaml.ScalarNode):
         raise _error_at(
             node,
@@ -195,82 +195,82 @@ def key(node: Any) -> str:
 
 
 def _float_key(value: float) -> str:
-    """As Go writes it: 1.1 for 1.10, and 1e+09 for 1e9."""
+    """Format a float key as Go does: 1.1 for 1.10, and 1e+09 for 1e9."""
     if value == 0 or 1e-4 <= abs(value) < 1e6:
         return repr(value).removesuffix(".0")
     return next((text for n in range(17) if float(text := f"{value:.{n}e}") == value), str(value))
 
 
 def _error_at(node: Any, why: str) -> YamlTextError:
-    """An error at a node's place."""
+    """Build an error with a node's line and column."""
     return YamlTextError(f"line {node.start_mark.line + 1}, column {node.start_mark.column + 1}: {why}")
 
 
 class _Values:
-    """The values of one document's nodes.
+    """Converts the nodes of one document to Python values.
 
-    What aliases mean is made once and shared. It counts with its size and depth wherever it appears, because it is sent
-    expanded.
+    An aliased value is converted once and shared. Its size and depth still count at every use, because the document is
+    sent with its aliases expanded.
     """
 
-    def __init__(self, room: int, repeated: list[str] | None) -> None:
-        self._room = room
+    def __init__(self, size_limit: int, repeated: list[str] | None) -> None:
+        self._size_limit = size_limit
         self._repeated = repeated
-        self._made: dict[int, tuple[Any, int, int]] = {}  # of collections: the value, its size, its levels
-        self._open: set[int] = set()
+        self._converted: dict[int, tuple[Any, int, int]] = {}  # value, size and nesting levels of each collection
+        self._in_progress: set[int] = set()
 
     def of(self, node: Any, depth: int = 0) -> tuple[Any, int, int]:
         """The value of a node, with its size in characters and its levels of nesting. Raises YamlTextError."""
         if isinstance(node, yaml.ScalarNode):
             return scalar(node), len(node.value) + 3, 0
-        if id(node) in self._open:
+        if id(node) in self._in_progress:
             raise _error_at(node, "recursive alias: this value contains itself")
-        made = self._made.get(id(node))
-        if depth + (made[2] if made else 1) > _DEPTH_LIMIT:
+        converted = self._converted.get(id(node))
+        if depth + (converted[2] if converted else 1) > _DEPTH_LIMIT:
             raise _error_at(node, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
-        if made is None:
-            self._open.add(id(node))
-            make = self._sequence if isinstance(node, yaml.SequenceNode) else self._mapping
-            made = self._made[id(node)] = make(node, depth + 1)
-            self._open.discard(id(node))
-        return made
+        if converted is None:
+            self._in_progress.add(id(node))
+            convert = self._sequence if isinstance(node, yaml.SequenceNode) else self._mapping
+            converted = self._converted[id(node)] = convert(node, depth + 1)
+            self._in_progress.discard(id(node))
+        return converted
 
     def _sequence(self, node: Any, depth: int) -> tuple[Any, int, int]:
         result, total, levels = [], 2, 0
         for item in node.value:
-            value, size, below = self.of(item, depth)
+            value, size, child_levels = self.of(item, depth)
             result.append(value)
-            total, levels = self._sum(node, total + size), max(levels, below)
+            total, levels = self._checked_size(node, total + size), max(levels, child_levels)
         return result, total, levels + 1
 
     def _mapping(self, node: Any, depth: int) -> tuple[Any, int, int]:
         result: dict[str, Any] = {}
-        own: set[str] = set()
+        explicit_keys: set[str] = set()
         total, levels = 2, 0
         for name_node, value_node in node.value:
-            value, size, below = self.of(value_node, depth)
-            total, levels = self._sum(node, total + size + len(name_node.value) + 3), max(levels, below)
+            value, size, child_levels = self.of(value_node, depth)
+            total, levels = self._checked_size(node, total + size + len(name_node.value) + 3), max(levels, child_levels)
             if name_node.tag == MERGE:
-                for one in reversed(value if isinstance(value, list) else [value]):
-                    if not isinstance(one, dict):
+                for merged in reversed(value if isinstance(value, list) else [value]):
+                    if not isinstance(merged, dict):
                         raise _error_at(
                             value_node, "the value of a merge key (<<) must be a mapping or a list of mappings"
                         )
-                    result |= one
+                    result |= merged
                 continue
             name = key(name_node)
-            if name in own:
-                self._twice(name_node, name)
-            own.add(name)
+            if name in explicit_keys:
+                self._report_duplicate(name_node, name)
+            explicit_keys.add(name)
             result[name] = value
         return result, total, levels + 1
 
-    def _sum(self, node: Any, total: int) -> int:
-        if total > self._room:
+    def _checked_size(self, node: Any, total: int) -> int:
+        if total > self._size_limit:
             raise _error_at(node, f"its aliases expand to more than {_ALIAS_LIMIT >> 20} MiB")
         return total
 
-    def _twice(self, node: Any, name: str) -> None:
+    def _report_duplicate(self, node: Any, name: str) -> None:
         if self._repeated is None:
             raise _error_at(node, f"duplicate key {name!r}")
         self._repeated.append(f"line {node.start_mark.line + 1}: duplicate key {name!r}; the last value is used")

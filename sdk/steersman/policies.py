@@ -26,8 +26,8 @@ apply`.
     def newest(pod, node):
         return 100 if node["metadata"]["labels"].get("generation") == "3" else 0
 
-Objects are plain documents. A function gets its own copy and should depend on its arguments alone: it may be asked
-again. Only Python's standard library is there. `steersman.testing` tries such files in a test.
+Objects are plain dictionaries, and each function gets its own copy. A function may be called repeatedly, so it should
+depend only on its arguments. Only Python's standard library is available. Test policy files with `steersman.testing`.
 """
 
 from __future__ import annotations

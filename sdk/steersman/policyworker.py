@@ -4,8 +4,8 @@ Its memory is limited. On Linux it cannot read the member's files, write files, 
 (`steersman._policysandbox`). Members run only on Linux: elsewhere, this process runs the user's own files. A function's
 output goes to standard error.
 
-Frames (`steersman.frames`) hold JSON. The first one holds `name`, `source` and `memory`, and is answered by the
-functions of the file; each later one names a function and its arguments, and is answered by a `result` or an `error`.
+Frames (`steersman.frames`) hold JSON. The first request has `name`, `source` and `memory`, and the reply lists the file's
+functions. Each later request names a function and its arguments, and the reply has a `result` or an `error`.
 If the sandbox cannot be set up, the first answer is an `error` with `unconfined`, and the file is not run, unless the
 first frame says that the file is `trusted`.
 """
@@ -34,7 +34,7 @@ OPEN_FILES: Final = 32
 CLONE_NEWNET: Final = 0x40000000
 PR_SET_NO_NEW_PRIVS: Final = 38
 COMMAND: Final = (sys.executable, "-I", "-m", "steersman.policyworker")
-TRACEBACK_FRAMES: Final = 3  # frames of a traceback
+TRACEBACK_FRAMES: Final = 3  # shown in an error message
 
 
 def main() -> None:
@@ -58,15 +58,17 @@ def main() -> None:
 
 
 def _result_or_error(work: Callable[[], Any]) -> dict[str, Any]:
-    """The function's result, or its error and the place in the file."""
+    """Run `work`, and return its result, or its error with the line numbers in the policy file."""
     try:
         return {"result": work()}
     except MemoryError:
         return {"error": "it exceeded its memory limit"}
     except Exception as error:
-        places = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith("policy ")]
-        where = ", ".join(f"line {frame.lineno} in {frame.name}" for frame in places[-TRACEBACK_FRAMES:])
-        return {"error": f"{type(error).__name__}: {error}{f' ({where})' if where else ''}"}
+        policy_frames = [
+            frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith("policy ")
+        ]
+        location = ", ".join(f"line {frame.lineno} in {frame.name}" for frame in policy_frames[-TRACEBACK_FRAMES:])
+        return {"error": f"{type(error).__name__}: {error}{f' ({location})' if location else ''}"}
 
 
 def _load(name: str, text: str) -> list[dict[str, Any]]:
@@ -81,7 +83,7 @@ def _call_function(question: dict[str, Any]) -> Any:
     match function.role:
         case "validate" | "mutate":
             subject = question["object"]
-            answer = _called(call, subject, policies.Request(**question["request"]))
+            answer = _call_admission_function(call, subject, policies.Request(**question["request"]))
             if function.role == "mutate":
                 return answer if isinstance(answer, dict) else subject
             return None if answer is None else str(answer)
@@ -94,8 +96,8 @@ def _call_function(question: dict[str, Any]) -> Any:
     ]
 
 
-def _called(call: Callable[..., Any], subject: Any, request: policies.Request) -> Any:
-    """Functions that don't look at the request need not take it."""
+def _call_admission_function(call: Callable[..., Any], subject: Any, request: policies.Request) -> Any:
+    """Call a validating or mutating function. Its `request` parameter is optional."""
     code = getattr(call, "__code__", None)
     return call(subject) if code is not None and code.co_argcount == 1 else call(subject, request)
 

@@ -1,7 +1,7 @@
 """Reads text files in UTF-8, or in UTF-16 with a byte order mark, as PowerShell and Notepad write them.
 
-Anything else is refused with the place, the code page that it looks like, and how to fix it: guessing would store
-wrong characters.
+Other encodings are refused, because a wrong guess would store wrong characters. The error gives the position, the likely
+code page and the fix.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def read_text(path: Path) -> str:
 
 
 def decoded(data: bytes) -> str:
-    """The text that bytes stand for. Raises ValueError as `read_text`."""
+    """Decode a file's bytes. Raises ValueError, as `read_text` does."""
     if len(data) > SIZE_LIMIT:
         raise ValueError(f"it is larger than the limit of {SIZE_LIMIT >> 20} MiB: split it")
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
@@ -39,7 +39,7 @@ def decoded(data: bytes) -> str:
     try:
         text = data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        raise ValueError(f"it is not UTF-8 text: {_why(error.object, error.start)}") from None
+        raise ValueError(f"it is not UTF-8 text: {_explain_invalid_byte(error.object, error.start)}") from None
     if "\0" in text:
         raise ValueError(
             "it is not UTF-8 text: it contains zero bytes, so it may be UTF-16 without a byte order mark: save "
@@ -48,35 +48,38 @@ def decoded(data: bytes) -> str:
     return text
 
 
-def _why(data: bytes, at: int) -> str:
-    """What an invalid UTF-8 byte suggests about the file."""
+def _explain_invalid_byte(data: bytes, offset: int) -> str:
+    """Describe the position of an invalid UTF-8 byte, and the file's likely encoding."""
     if _CONTROL.search(data):
         return "it contains binary data"
-    start = data.rfind(b"\n", 0, at) + 1
-    line = data.count(b"\n", 0, at) + 1
-    place = f"byte 0x{data[at]:02x} in line {line}, column {len(data[start:at].decode(errors='replace')) + 1}"
+    start = data.rfind(b"\n", 0, offset) + 1
+    line = data.count(b"\n", 0, offset) + 1
+    location = (
+        f"byte 0x{data[offset]:02x} in line {line}, column {len(data[start:offset].decode(errors='replace')) + 1}"
+    )
     if _mostly_utf8(data):
-        return f"{place}. The rest is valid UTF-8, so retype that character"
-    name, codec = _code_page(data)
-    letter = data[at : at + 4].decode(codec, "replace")[0]  # no more of it: it may be a secret
-    return f'{place}. It looks like {name}, where this is "{letter}": save it as UTF-8'
+        return f"{location}. The rest is valid UTF-8, so retype that character"
+    name, codec = _guess_code_page(data)
+    # quote only one character, because the file may be secret
+    letter = data[offset : offset + 4].decode(codec, "replace")[0]
+    return f'{location}. It looks like {name}, where this is "{letter}": save it as UTF-8'
 
 
 def _mostly_utf8(data: bytes) -> bool:
-    """Whether more characters beyond ASCII are UTF-8 than are not."""
+    """Whether most non-ASCII characters are valid UTF-8."""
     text = data.decode(errors="replace")
     wrong = text.count("\ufffd")
     return sum(letter > "\x7f" for letter in text) - wrong > wrong
 
 
-def _code_page(data: bytes) -> tuple[str, str]:
-    """The code page that the bytes beyond ASCII look like, and Python's name of it."""
+def _guess_code_page(data: bytes) -> tuple[str, str]:
+    """Return the likely code page's display name and Python codec."""
     if len(_KANA.findall(data.decode("cp932", "replace"))) > 1:
         return "Shift-JIS", "cp932"
     runs = re.findall(rb"[\x80-\xff]+", data)
-    beyond = b"".join(runs)
-    if len(beyond) > 2 * len(runs):  # words of such letters alone: no Latin script
-        cyrillic = sum(byte >= 0xC0 for byte in beyond) > 0.9 * len(beyond)
+    non_ascii = b"".join(runs)
+    if len(non_ascii) > 2 * len(runs):  # whole words are non-ASCII, so the script is not Latin
+        cyrillic = sum(byte >= 0xC0 for byte in non_ascii) > 0.9 * len(non_ascii)
         return ("Windows-1251", "cp1251") if cyrillic else ("an East Asian code page", "gb18030")
-    dos = sum(0x80 <= byte <= 0x9A or 0xA0 <= byte <= 0xA5 for byte in beyond)
-    return ("DOS code page 850", "cp850") if 2 * dos > len(beyond) else ("Windows-1252", "cp1252")
+    dos = sum(0x80 <= byte <= 0x9A or 0xA0 <= byte <= 0xA5 for byte in non_ascii)
+    return ("DOS code page 850", "cp850") if 2 * dos > len(non_ascii) else ("Windows-1252", "cp1252")

@@ -11,12 +11,12 @@ class Span(View, frozen=True):
     """One timed step in a trace.
 
     Attributes:
-        name: as people read it: "pull nginx:1.27".
-        kind: "change", "decision" (a controller's), "pod", or a part of a pod's start: "schedule", "setup", "pull",
+        name: a human-readable name, such as "pull nginx:1.27".
+        kind: "change", "decision" (a controller's), "pod", or a phase of a pod's startup: "schedule", "setup", "pull",
             "start", "probe".
-        object: what it is about, as "pod/web-1".
-        start, end: RFC 3339 with microseconds; `end` is empty while it goes on.
-        revision: of the write that ended it, if one did.
+        object: the affected object, such as "pod/web-1".
+        start, end: RFC 3339 with microseconds. `end` is empty while the step is in progress.
+        revision: the revision of the write that ended the step, if any.
     """
 
     name: str
@@ -32,10 +32,10 @@ class Trace(View, frozen=True):
     """The timeline of a change, until its pods were ready.
 
     Attributes:
-        span: the change itself, with all that followed inside.
-        seconds: until the last of its pods was ready; of one that is not done, until now.
+        span: the root span, which stands for the change and contains all its effects.
+        seconds: the time until the last pod was ready, or until now if the trace is not done.
         done: whether all pods are ready.
-        shares: which part of a pod's start each kind of step takes, all pods together; adds up to 1.
+        shares: the fraction of all pods' startup time that each kind of step took. The fractions add up to 1.
         summary: one sentence on where the time went.
     """
 

@@ -14,10 +14,10 @@ class Step(View, frozen=True):
     """What an undo does to one object.
 
     Attributes:
-        action: "change", "create" (it was deleted), "delete" (it was created), or "none": it is as before already.
-        fields: those that go back to what they were.
-        conflicts: why it cannot be done: later changes to the same fields, or a refusal in the simulation.
-        error: why the object is not as it was before: the write failed, or something cannot be brought back.
+        action: "change", "create" (the object was deleted), "delete" (it was created), or "none" (already reverted).
+        fields: the fields that are reverted.
+        conflicts: why the step cannot be done: later changes to the same fields, or a refusal in the simulation.
+        error: why the object was not fully reverted: the write failed, or something cannot be restored.
         warnings: side effects, such as an unfinished Job that starts again.
     """
 
@@ -40,9 +40,9 @@ class Undoing(View, frozen=True):
     """The result of reverting one change.
 
     Attributes:
-        revision, actor, time: of the change that is taken back.
-        done: whether all of it was undone. False for a dry run, a refusal and a partial result.
-        undone_by: the revision of the first write that took it back: undo that, and the change is there again.
+        revision, actor, time: identify the reverted change.
+        done: whether the whole change was undone. False for a dry run, a refusal and a partial result.
+        undone_by: the revision of the undo's first write. Undo that revision to redo the change.
         losses: the deletions that need confirmation.
         hidden_losses: the number of further losses that the caller may not read.
         forecast_error: why the undo could not be simulated. The losses may then be incomplete.

@@ -33,7 +33,7 @@ class YamlTextError(ValueError):
 
 
 def explained(text: str, error: yaml.YAMLError) -> str:
-    """The error of YAML's parser in one line."""
+    """Explain a YAML parser's error in one line."""
     mark = getattr(error, "problem_mark", None)
     if mark is None:
         position = getattr(error, "position", None)
@@ -41,7 +41,7 @@ def explained(text: str, error: yaml.YAMLError) -> str:
             return f"{place(text, position)}: {getattr(error, 'reason', 'a sign that YAML does not allow')}"
         return " ".join(str(error).split())
     lines = text.split("\n")
-    for number in dict.fromkeys((mark.line, mark.line - 1, 0)):  # a line may end the one before it
+    for number in dict.fromkeys((mark.line, mark.line - 1, 0)):  # the parser may notice a mistake only on the next line
         line = lines[number] if 0 <= number < len(lines) else ""
         if line.lstrip().startswith("```"):
             return f"line {number + 1}, column {line.index('`') + 1}: {_FENCE}"
@@ -50,16 +50,16 @@ def explained(text: str, error: yaml.YAMLError) -> str:
                 f"line {number + 1}: // and /* comments are not valid YAML or JSON: remove the comment, or start it "
                 "with # in YAML"
             )
-        if found := _BLANK_FIRST.match(line):
-            return f"line {number + 1}, column {found.end()}: {BLANKS[found[1]]}"
-        if found := _BLANK_AFTER.match(line):
-            return f"line {number + 1}, column {found.end()}: expected a plain space, found U+{ord(found[1]):04X}"
-        if number == mark.line and (found := _TAB_FIRST.match(line)):
-            return f"line {number + 1}, column {found.end()}: a tab in the indentation: YAML allows only spaces"
+        if match := _BLANK_FIRST.match(line):
+            return f"line {number + 1}, column {match.end()}: {BLANKS[match[1]]}"
+        if match := _BLANK_AFTER.match(line):
+            return f"line {number + 1}, column {match.end()}: expected a plain space, found U+{ord(match[1]):04X}"
+        if number == mark.line and (match := _TAB_FIRST.match(line)):
+            return f"line {number + 1}, column {match.end()}: a tab in the indentation: YAML allows only spaces"
     parts = [part for part in (getattr(error, "context", None), getattr(error, "problem", None)) if part]
     return f"line {mark.line + 1}, column {mark.column + 1}: {', '.join(parts)}"
 
 
 def place(text: str, at: int) -> str:
-    """Line and column of a position."""
+    """Format an offset in the text as a line and column."""
     return f"line {text.count(chr(10), 0, at) + 1}, column {at - text.rfind(chr(10), 0, at)}"

@@ -378,8 +378,8 @@ def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:
     return {document["metadata"]["uid"]: document for document in documents}
 
 
-def _names(names: Sequence[str], wanted: str) -> str:
+def _names(names: Sequence[str], requested: str) -> str:
     """Names for an error message. If there are too many, those that are most similar to the wanted name."""
-    shown = sorted(difflib.get_close_matches(wanted, names, MAX_NAMES, cutoff=0))
-    more = f" and {len(names) - len(shown)} more" if len(names) > len(shown) else ""
-    return (", ".join(shown) or "none") + more
+    closest = sorted(difflib.get_close_matches(requested, names, MAX_NAMES, cutoff=0))
+    more = f" and {len(names) - len(closest)} more" if len(names) > len(closest) else ""
+    return (", ".join(closest) or "none") + more
