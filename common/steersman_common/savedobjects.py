@@ -110,7 +110,7 @@ def _is_transient(document: Document) -> bool:
 
 
 def creatable(saved: Document, namespace: str = "") -> Document:
-    """A saved object without what belonged to its old incarnation. Owners are added later, when their new UIDs are known."""
+    """Copy a saved object without the fields tied to its old instance. Owners are added once their new UIDs are known."""
     document = copy.deepcopy(saved)
     document.pop("status", None)
     metadata = {key: value for key, value in document["metadata"].items() if key in ("name", "labels", "annotations")}
@@ -162,7 +162,7 @@ def status_at(saved: Document, generation: int) -> Any:
 
 
 def managed_fields(saved: Document, newer: Sequence[Document], new_uids: Mapping[str, str]) -> list[Document]:
-    """A saved object's managedFields, merged with the entries of those who wrote to it since it was created again."""
+    """Merge a saved object's managedFields with the entries written since the object was recreated."""
     text = json.dumps(saved["metadata"].get("managedFields", []))
     for old, new in new_uids.items():  # owner references are keyed by UID
         text = text.replace(old, new)

@@ -70,7 +70,7 @@ def _pair(text: str, pod: Pod, service: Service | None) -> tuple[int, int]:
         number = pod_port(remote, pod, service)
     except ValueError as error:
         raise click.ClickException(str(error)) from None
-    if not colon:  # a name has no local meaning, a service's number stays the local one
+    if not colon:  # a number is also the local port, and a named port uses the pod's number
         return (int(remote) if remote.isdecimal() else number), number
     if local and not (local.isascii() and local.isdecimal() and int(local) < 65536):
         raise click.UsageError(f"error parsing local port {local!r}: it must be a number up to 65535")

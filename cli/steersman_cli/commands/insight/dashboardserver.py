@@ -3,13 +3,12 @@ certificate.
 
     browser ── http://127.0.0.1:PORT ──► DashboardServer ── TLS, client certificate ──► a member's REST port
 
-So no browser has to trust the cluster's CA or to hold a certificate. Every program of this machine reaches the port, and
-so does every page that its browsers show; what keeps them out:
+The browser therefore needs neither the cluster's CA nor a certificate. Every local program and every open web page can
+reach the port, so these measures protect it:
 
-- The page signs in with a single-use code. The code comes after the `#` of its address, which browsers send to
-  nobody. The page gets a key for it, good until this proxy ends, and keeps that in its tab.
-- The key is sent in a header that the page sets itself. A cookie would go to every port of this host, and along with
-  what other pages ask.
+- The page signs in with a single-use code in the URL's fragment, which browsers never send. In exchange it gets a key,
+  which it keeps in its tab. The key is valid until this proxy exits.
+- The page sends the key in a header. A cookie would be sent to every port of this host, and with other pages' requests.
 - Requests for another host name are refused, so pointing a DNS name here gains nothing.
 - One request is forwarded for each connection, without a body. Further bytes pass only after the member has accepted
   the WebSocket of a request that had the key.
@@ -48,12 +47,7 @@ _FILE: Final = re.compile(rf"{DASHBOARD_PATH}(?!api/)((?:[\w-]+/)*[\w-][\w.-]*)?
 SESSION: Final = "/ui/session"  # POST with the code: returns the key
 CALLS: Final = "/ui/local/"  # POST: see `DashboardCalls`
 _TERMINAL: Final = re.compile(r"/api/v1/namespaces/[a-z0-9-]+/pods/[a-z0-9][a-z0-9.-]*/exec")
-READ_ONLY_SUBRESOURCES: Final = (
-    "",
-    "log",
-    "scale",
-    "status",
-)  # subresources that only read by GET; exec and similar ones act
+READ_ONLY_SUBRESOURCES: Final = ("", "log", "scale", "status")  # a GET of others, such as exec, has side effects
 SUBPROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # how pages send a token where they cannot set headers
 # Headers that are not passed on.
 DROPPED_HEADERS: Final = (
@@ -108,12 +102,12 @@ def is_read(path: str) -> bool:
     parts = [unquote(part) for part in path.split("/")[1:]]
     if parts[0] not in ("api", "apis"):
         return True
-    place = parts[2 if parts[0] == "api" else 3 :]
-    if place[:1] == ["watch"]:
-        place = place[1:]
-    if place[:1] == ["namespaces"] and len(place) > 2:
-        place = place[2:]
-    return len(place) < 3 or place[2] in READ_ONLY_SUBRESOURCES
+    resource_path = parts[2 if parts[0] == "api" else 3 :]
+    if resource_path[:1] == ["watch"]:
+        resource_path = resource_path[1:]
+    if resource_path[:1] == ["namespaces"] and len(resource_path) > 2:
+        resource_path = resource_path[2:]
+    return len(resource_path) < 3 or resource_path[2] in READ_ONLY_SUBRESOURCES
 
 
 class DashboardServer:

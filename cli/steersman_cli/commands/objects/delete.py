@@ -10,7 +10,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman_cli.commands.objects.selection import Chosen, select_objects, selection_options
+from steersman_cli.commands.objects.selection import Selection, select_objects, selection_options
 from steersman_cli.commands.objects.writes import dry_run_option
 from steersman_cli.formats.documents import output_option, print_documents
 from steersman_cli.framework.durations import DURATION
@@ -61,7 +61,9 @@ class Deletion:
     output: str | None = None
     quiet: bool = False
 
-    async def run(self, session: Session, client: AsyncClient, selected: Chosen, sources: tuple[str, ...] = ()) -> int:
+    async def run(
+        self, session: Session, client: AsyncClient, selected: Selection, sources: tuple[str, ...] = ()
+    ) -> int:
         """Delete the selected objects, report failures last, and return the exit code. `sources` names the file of each
         object.
         """
@@ -98,7 +100,7 @@ class Deletion:
             name,
             namespace,
             grace=self.grace,
-            propagation=self.cascade.capitalize(),  # type: ignore[arg-type]  # the option has these words
+            propagation=self.cascade.capitalize(),  # type: ignore[arg-type]  # validated by `_cascade`
             dry_run=self.dry_run,
             timeout=session.timeout,
         )
@@ -106,8 +108,8 @@ class Deletion:
             document = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
             print_documents([document], self.output, single=True)
         elif not self.quiet:
-            how = ("force deleted" if self.force else "deleted") + (" (server dry run)" if self.dry_run else "")
-            print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {how}')
+            outcome = ("force deleted" if self.force else "deleted") + (" (server dry run)" if self.dry_run else "")
+            print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {outcome}')
         terminating = result.outcome == "DELETING" and result.object is not None and not self.dry_run
         return result.object.uid if terminating and result.object is not None else ""
 
@@ -154,7 +156,7 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
         grace = 0
         click.echo(FORCE_WARNING, err=True)
     elif grace == 0:
-        grace = 1  # as kubectl has it: nothing ends at once without --force
+        grace = 1  # as in kubectl, immediate deletion needs --force
     deletion = Deletion(
         options["cascade"],
         grace,

@@ -14,7 +14,7 @@ from steersman_cli.framework.session import Session, Target, namespace_for, targ
 
 # The parameter names of `selection_options`.
 SELECTION_PARAMETERS = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
-Chosen = list[tuple[Target, str]]  # targets with exactly one name, each with its namespace
+Selection = list[tuple[Target, str]]  # targets with exactly one name, each with its namespace
 
 all_option = click.option("--all", "everything", is_flag=True, help="Select all objects of the type in the namespace.")
 
@@ -28,7 +28,7 @@ def selection_options(function: F) -> F:
 
 async def select_objects(
     session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any], *, unnamed: bool = False
-) -> Chosen:
+) -> Selection:
     """Resolve the arguments and `selection_options` to objects. With `unnamed`, a bare type selects all its objects.
 
     Raises:
@@ -38,7 +38,7 @@ async def select_objects(
         return await targets_of(session, client, read_manifests(options["files"], recursive=options["recursive"]))
     labels, fields, everywhere = options["selector"], options["field_selector"], options["all_namespaces"]
     has_selector = labels or fields or options["everything"]
-    selected: Chosen = []
+    selected: Selection = []
     for target in await targets(session, client, what):
         if target.names:
             if has_selector:

@@ -76,26 +76,26 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
       steer wait pods -l app=web --for delete --timeout 2m
     """
     limit = seconds_of(timeout)
-    gone = goal == "delete"
-    test = (lambda _: False) if gone else condition_of(goal)
+    for_deletion = goal == "delete"
+    test = (lambda _: False) if for_deletion else condition_of(goal)
 
     async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         (name,) = target.names
         try:
-            if gone:
+            if for_deletion:
                 await client.wait_for_deletion(target.key, name, namespace, timeout=limit)
             elif goal == "create" or not test(await _existing(client, target, name, namespace)):
                 await client.wait(target.key, name, test, namespace, timeout=limit)
         except TimeoutError:
-            place = f"{target.info.plural}/{name}"
-            raise click.ClickException(f"timed out waiting for the condition on {place}") from None
+            resource = f"{target.info.plural}/{name}"
+            raise click.ClickException(f"timed out waiting for the condition on {resource}") from None
         print_line(
-            f"{label_of(target.info.api_version, target.info.kind, name)} {'deleted' if gone else 'condition met'}"
+            f"{label_of(target.info.api_version, target.info.kind, name)} {'deleted' if for_deletion else 'condition met'}"
         )
 
     async def work(client: AsyncClient) -> int:
         selected = await select_objects(session, client, what, options)
-        if not selected and not gone:
+        if not selected and not for_deletion:
             raise click.ClickException("no matching resources found")
         return await run_all(("", handle_object(client, *selection)) for selection in selected)
 

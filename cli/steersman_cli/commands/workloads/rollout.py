@@ -37,10 +37,10 @@ def rollout() -> None:
 
 
 def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., Step]], click.Command]:
-    """Make a command of a function that returns the action for each selected workload; `deploy` alone means
-    all.
+    """Turn a function into a `rollout` subcommand. The function returns the step to run for each selected workload.
 
-    `refusal` is the error for objects of other kinds, `{kind}` and `{name}` filled in.
+    A type without names selects all its workloads. `refusal` is the error for unsupported kinds, with the placeholders
+    `{kind}` and `{name}`.
     """
 
     def decorate(make: Callable[..., Step]) -> click.Command:
@@ -226,6 +226,6 @@ async def restart_workload(client: AsyncClient, workload: Workload) -> None:
     """Change the pod template, so that all pods are replaced. Raises ApiError, click.ClickException."""
     if isinstance(workload, Deployment) and workload.spec.paused:
         raise click.ClickException(f"{_named(workload)} can't restart paused deployment (run rollout resume first)")
-    note = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
-    patch = {"spec": {"template": {"metadata": {"annotations": note}}}}
+    annotations = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
+    patch = {"spec": {"template": {"metadata": {"annotations": annotations}}}}
     await client.patch(type(workload), workload.name, patch, workload.namespace)

@@ -48,9 +48,9 @@ def scale(
             raise click.ClickException(error.message) from None
         request.options.CopyFrom(how.options(client))
         await send_write(session, client, "Patch", request)
-        place = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
+        reference = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
         how.print_result(
-            place if how.output in (None, "name") else await client.get(target.key, name, namespace), "scaled"
+            reference if how.output in (None, "name") else await client.get(target.key, name, namespace), "scaled"
         )
 
     async def work(client: AsyncClient) -> int:

@@ -67,10 +67,10 @@ def describe_node(page: Page, document: Document, pods: list[Document], now: dt.
     page.text("Allocated resources:")
     table = [["Resource", "Requests", "Limits"], ["--------", "--------", "------"]]
     for resource in ("cpu", "memory"):
-        has = quantity.amount(resource, status.get("allocatable", {}).get(resource, "0"))
+        allocatable = quantity.amount(resource, status.get("allocatable", {}).get(resource, "0"))
         cells = [
-            f"{quantity.render(resource, totals[resource, what])} ({totals[resource, what] * 100 // has if has else 0}%)"
-            for what in ("requests", "limits")
+            f"{quantity.render(resource, totals[resource, column])} ({totals[resource, column] * 100 // allocatable if allocatable else 0}%)"
+            for column in ("requests", "limits")
         ]
         table.append([resource, *cells])
     for line in aligned(table, 2):
