@@ -67,10 +67,10 @@ def describe_node(page: Page, document: Document, pods: list[Document], now: dt.
     page.text("Allocated resources:")
     table = [["Resource", "Requests", "Limits"], ["--------", "--------", "------"]]
     for resource in ("cpu", "memory"):
-        allocatable = quantity.amount(resource, status.get("allocatable", {}).get(resource, "0"))
+        usable = quantity.amount(resource, status.get("allocatable", {}).get(resource, "0"))
         cells = [
-            f"{quantity.render(resource, totals[resource, column])} ({totals[resource, column] * 100 // allocatable if allocatable else 0}%)"
-            for column in ("requests", "limits")
+            f"{quantity.render(resource, totals[resource, kind])} ({totals[resource, kind] * 100 // usable if usable else 0}%)"
+            for kind in ("requests", "limits")
         ]
         table.append([resource, *cells])
     for line in aligned(table, 2):
