@@ -1,6 +1,6 @@
-// Requests to the API, as whoever is signed in: by the browser's certificate, or by a key that lives in this tab alone.
+// API requests, authenticated with the browser's client certificate or with a token in this tab's session storage.
 
-const SUBPROTOCOL = 'base64url.bearer.authorization.k8s.io.' // how WebSockets, which have no headers, show it
+const SUBPROTOCOL = 'base64url.bearer.authorization.k8s.io.' // carries the token on WebSockets, which cannot set headers
 const TABS_WAIT = 200 // ms for another tab to hand its key over
 
 let key = sessionStorage.getItem('key') || ''
@@ -10,7 +10,7 @@ const tabs = new BroadcastChannel('steersman') // tabs of this very origin
 tabs.onmessage = ({ data }) => {
   if (data === 'who is signed in?' && key) tabs.postMessage({ key, about })
   if (data.isNew) {
-    keep(data) // `steer ui` was started again: the old key is worth nothing
+    saveSession(data) // `steer ui` was restarted, so the old key is invalid
     location.reload()
   }
 }
@@ -18,32 +18,32 @@ tabs.onmessage = ({ data }) => {
 export class ApiError extends Error {
   constructor(code, message) {
     super(message)
-    this.code = code // of HTTP; 0: nobody answered
+    this.code = code // the HTTP status, or 0 if there was no response
   }
 }
 
-function keep(found) {
-  key = found.key
-  Object.assign(about, found.about)
+function saveSession(session) {
+  key = session.key
+  Object.assign(about, session.about)
   sessionStorage.setItem('key', key)
   sessionStorage.setItem('about', JSON.stringify(about))
 }
 
-// Sign in by the address that `steer ui` printed, or as another tab is. Answers why the address does not count, if so.
+// Sign in with the URL that `steer ui` printed, or with another tab's key. Returns an error message, or ''.
 export async function begin() {
   const code = /^#code=(\w+)$/.exec(location.hash)?.[1]
   if (code) {
     history.replaceState(null, '', '#/')
     try {
-      const { key: given, ...session } = await (await send('session', { method: 'POST', headers: bearer(code) })).json()
-      keep({ key: given, about: session })
+      const { key: newKey, ...session } = await (await send('session', { method: 'POST', headers: bearer(code) })).json()
+      saveSession({ key: newKey, about: session })
       tabs.postMessage({ key, about, isNew: true })
     } catch (error) {
       return error.message
     }
   } else if (!key) {
     await new Promise((done) => {
-      tabs.addEventListener('message', ({ data }) => data.key && (keep(data), done()))
+      tabs.addEventListener('message', ({ data }) => data.key && (saveSession(data), done()))
       tabs.postMessage('who is signed in?')
       setTimeout(done, TABS_WAIT)
     })
@@ -52,28 +52,28 @@ export async function begin() {
 }
 
 export function signIn(token) {
-  keep({ key: token.trim(), about: {} })
+  saveSession({ key: token.trim(), about: {} })
 }
 
 const bearer = (token) => (token ? { Authorization: `Bearer ${token}` } : {})
 
 async function send(path, options) {
-  let answer
+  let response
   try {
-    answer = await fetch(path, { cache: 'no-cache', ...options })
+    response = await fetch(path, { cache: 'no-cache', ...options })
   } catch (error) {
     if (error.name === 'AbortError') throw error
     throw new ApiError(0, 'Cannot reach the cluster.')
   }
-  if (answer.ok) return answer
-  const text = await answer.text()
+  if (response.ok) return response
+  const text = await response.text()
   let message = text
   try {
     message = JSON.parse(text).message || text
   } catch {
-    // a proxy's own words
+    // not JSON, such as a proxy's error page
   }
-  throw new ApiError(answer.status, message || `HTTP ${answer.status}`)
+  throw new ApiError(response.status, message || `HTTP ${response.status}`)
 }
 
 export const ask = (path, { accept = 'application/json', signal } = {}) =>
@@ -81,14 +81,14 @@ export const ask = (path, { accept = 'application/json', signal } = {}) =>
 
 export const get = async (path, options) => (await ask(path, options)).json()
 
-// What only this page asks: see control/api/rest/ui.py.
-export const call = (name, asked = {}) => get(`api/${name}?${new URLSearchParams(asked)}`)
+// Calls that exist only for the dashboard: see control/api/rest/ui.py.
+export const call = (name, params = {}) => get(`api/${name}?${new URLSearchParams(params)}`)
 
 // What `steer ui` answers itself: see cli/steersman_cli/commands/insight/dashboardcalls.py.
 export const local = async (name, body) =>
   (await send(`local/${name}`, { method: 'POST', headers: bearer(key), body: JSON.stringify(body) })).json()
 
-// Long-running requests go over WebSockets: of plain ones a browser has but six at a time.
+// Long-running requests use WebSockets, because browsers allow only six plain HTTP connections per host.
 export function socket(path, protocol) {
   const url = new URL(path, location.origin)
   url.protocol = url.protocol.replace('http', 'ws')

@@ -1,4 +1,4 @@
-// What people changed last; the writes of one command are one change.
+// The recent changes by users. All writes of one command count as one change.
 
 import { html, useEffect, useState } from './vendor/htm-preact.js'
 import { get } from './api.js'
@@ -6,41 +6,41 @@ import { Age, Section } from './parts.js'
 import { hrefOfText } from './route.js'
 import { store } from './store.js'
 
-const SHOWN = 5
-const EVERY_MS = 15000
+const MAX_CHANGES = 5
+const POLL_MS = 15000
 
 export function Changes() {
-  const [found, setFound] = useState([])
-  const asked = new URLSearchParams({ limit: SHOWN, namespace: store.namespace })
+  const [changes, setChanges] = useState([])
+  const query = new URLSearchParams({ limit: MAX_CHANGES, namespace: store.namespace })
   useEffect(() => {
-    let left = false
-    const look = () =>
+    let cancelled = false
+    const poll = () =>
       document.hidden ||
-      get(`/changes?${asked}`).then(
-        (all) => left || setFound(all),
+      get(`/changes?${query}`).then(
+        (all) => cancelled || setChanges(all),
         () => {},
       )
-    look()
-    const looking = setInterval(look, EVERY_MS)
+    poll()
+    const timer = setInterval(poll, POLL_MS)
     return () => {
-      left = true
-      clearInterval(looking)
+      cancelled = true
+      clearInterval(timer)
     }
   }, [store.namespace])
   const now = store.now()
-  const shown = found.filter(({ time }) => Date.parse(time) <= now)
+  const visible = changes.filter(({ time }) => Date.parse(time) <= now)
   return (
-    shown.length > 0 &&
+    visible.length > 0 &&
     html`<${Section} title="Recent changes by users">
       <ol class="latest">
-        ${shown.map(
-          (one) => html`<li key=${one.revision}>
-            <${Age} since=${Date.parse(one.time)} />
-            ${one.object
-              ? html`<a class="name" href=${hrefOfText(one.object, store.namespace || 'default')} title=${one.text}>
-                  ${one.text}
+        ${visible.map(
+          (change) => html`<li key=${change.revision}>
+            <${Age} since=${Date.parse(change.time)} />
+            ${change.object
+              ? html`<a class="name" href=${hrefOfText(change.object, store.namespace || 'default')} title=${change.text}>
+                  ${change.text}
                 </a>`
-              : html`<span class="name" title=${one.text}>${one.text}</span>`}
+              : html`<span class="name" title=${change.text}>${change.text}</span>`}
           </li>`,
         )}
       </ol>

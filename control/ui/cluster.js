@@ -1,41 +1,41 @@
-// What follows from the objects: which pods a node and a workload have, where a Service leads, what needs attention.
+// Data derived from the objects: the pods of nodes and workloads, Service endpoints, problems and the search index.
 
 import { discovery } from './discovery.js'
 import { plural } from './format.js'
 import { store } from './store.js'
 
 const grouped = (items, keyOf) => {
-  const found = new Map()
+  const groups = new Map()
   for (const item of items) {
     const key = keyOf(item)
-    const group = found.get(key)
+    const group = groups.get(key)
     if (group) group.push(item)
-    else found.set(key, [item])
+    else groups.set(key, [item])
   }
-  return found
+  return groups
 }
 
 const byName = (a, b) => a.namespace.localeCompare(b.namespace) || a.name.localeCompare(b.name, undefined, { numeric: true })
 
 const RANK = { bad: 0, warn: 1, new: 2, ok: 3, done: 4 }
-export const worst = (levels) => levels.reduce((found, one) => (RANK[one] < RANK[found] ? one : found), 'done')
+export const worst = (levels) => levels.reduce((worstLevel, level) => (RANK[level] < RANK[worstLevel] ? level : worstLevel), 'done')
 
 export const keyOf = ({ kind, namespace, name }) => `${kind}/${namespace}/${name}`
 
 export const podsByNode = (view) =>
   view.derive('podsByNode', ['pods'], () => {
-    const found = grouped(
+    const groups = grouped(
       view.list('pods').filter((pod) => !pod.ended),
       (pod) => pod.node,
     )
-    for (const pods of found.values()) pods.sort((a, b) => a.workload.localeCompare(b.workload) || byName(a, b))
-    return found
+    for (const pods of groups.values()) pods.sort((a, b) => a.workload.localeCompare(b.workload) || byName(a, b))
+    return groups
   })
 
 export const podsByWorkload = (view) =>
   view.derive('podsByWorkload', ['pods'], () => grouped(view.list('pods').sort(byName), (pod) => pod.workload))
 
-const sum = (pods, what) => pods.reduce((total, pod) => total + (pod.ended ? 0 : pod.asked[what]), 0)
+const sum = (pods, resource) => pods.reduce((total, pod) => total + (pod.ended ? 0 : pod.asked[resource]), 0)
 
 export const nodes = (view) =>
   view.derive('nodes', ['nodes', 'pods'], () =>
@@ -48,52 +48,52 @@ export const nodes = (view) =>
       }),
   )
 
-// Deployments and their like, and whatever else has pods. A pod that nothing looks after stands for itself.
+// The built-in workloads and all other owners of pods. A pod without an owner counts as its own workload.
 export const workloads = (view) =>
   view.derive('workloads', ['pods', 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs'], () => {
     const pods = new Map(podsByWorkload(view))
-    const found = []
+    const result = []
     const jobs = grouped(view.list('jobs'), (job) =>
       job.owner?.kind === 'CronJob' ? `CronJob/${job.namespace}/${job.owner.name}` : '',
     )
-    for (const one of [
+    for (const workload of [
       ...view.list('deployments'),
       ...view.list('statefulSets'),
       ...view.list('daemonSets'),
       ...(jobs.get('') || []),
       ...view.list('cronJobs'),
     ]) {
-      const key = keyOf(one)
-      let own = pods.get(key) || []
+      const key = keyOf(workload)
+      let ownPods = pods.get(key) || []
       pods.delete(key)
       for (const job of jobs.get(key) || []) {
-        own = own.concat(pods.get(keyOf(job)) || [])
+        ownPods = ownPods.concat(pods.get(keyOf(job)) || [])
         pods.delete(keyOf(job))
       }
-      found.push({ ...one, key, pods: own })
+      result.push({ ...workload, key, pods: ownPods })
     }
-    for (const [key, own] of pods) {
+    for (const [key, ownPods] of pods) {
       const [kind, namespace, name] = key.split('/')
-      const owner = own[0].owner
-      found.push({
+      const owner = ownPods[0].owner
+      result.push({
         kind,
         namespace,
         name,
         key,
         owner: null,
         apiVersion: owner?.apiVersion,
-        pods: own,
-        ready: own.filter((pod) => pod.ready).length,
-        desired: own.filter((pod) => !pod.ended).length,
-        created: Math.min(...own.map((pod) => pod.created)),
-        image: own[0].image,
-        labels: own[0].labels,
+        pods: ownPods,
+        ready: ownPods.filter((pod) => pod.ready).length,
+        desired: ownPods.filter((pod) => !pod.ended).length,
+        created: Math.min(...ownPods.map((pod) => pod.created)),
+        image: ownPods[0].image,
+        labels: ownPods[0].labels,
         message: '',
         alone: kind === 'Pod',
       })
     }
-    for (const one of found) one.level = levelOf(one)
-    return found.sort(byName)
+    for (const workload of result) workload.level = levelOf(workload)
+    return result.sort(byName)
   })
 
 function levelOf({ kind, pods, message, desired, ready, ended, suspended }) {
@@ -101,54 +101,54 @@ function levelOf({ kind, pods, message, desired, ready, ended, suspended }) {
   if (ended) return 'done'
   const levels = pods.filter((pod) => !pod.deleting).map((pod) => pod.level)
   if (kind === 'Job' || kind === 'CronJob') {
-    const level = levels.length ? worst(levels.filter((one) => one !== 'bad').concat(levels.at(-1))) : 'done'
+    const level = levels.length ? worst(levels.filter((podLevel) => podLevel !== 'bad').concat(levels.at(-1))) : 'done'
     return level === 'done' && kind === 'CronJob' && !suspended ? 'ok' : level // it waits for its next run
   }
-  const found = levels.length ? worst(levels) : 'ok'
-  return found === 'ok' && ready < desired ? 'new' : found === 'done' && kind !== 'Pod' ? 'ok' : found
+  const worstLevel = levels.length ? worst(levels) : 'ok'
+  return worstLevel === 'ok' && ready < desired ? 'new' : worstLevel === 'done' && kind !== 'Pod' ? 'ok' : worstLevel
 }
 
-// Services with where they lead: ports, pods behind them, and ways in from outside.
+// Services with their target ports, endpoints and Ingress routes.
 export const services = (view) =>
   view.derive('services', ['services', 'endpointSlices', 'ingresses', 'pods'], () => {
-    const slices = grouped(view.list('endpointSlices'), (one) => `${one.namespace}/${one.service}`)
+    const slices = grouped(view.list('endpointSlices'), (slice) => `${slice.namespace}/${slice.service}`)
     const routes = grouped(
       view
         .list('ingresses')
         .flatMap((ingress) => ingress.routes.map((route) => ({ ...route, ingress, namespace: ingress.namespace }))),
-      (one) => `${one.namespace}/${one.service}`,
+      (route) => `${route.namespace}/${route.service}`,
     )
     const pods = view.of.pods.items
     return view
       .list('services')
       .sort(byName)
       .map((service) => {
-        const place = `${service.namespace}/${service.name}`
-        const seen = new Map()
+        const key = `${service.namespace}/${service.name}`
+        const byAddress = new Map()
         const targets = new Set()
-        for (const slice of slices.get(place) || []) {
+        for (const slice of slices.get(key) || []) {
           for (const port of slice.ports) targets.add(port)
-          for (const one of slice.endpoints)
-            seen.set(one.address, { ...one, object: pods.get(`${service.namespace}/${one.pod}`) })
+          for (const endpoint of slice.endpoints)
+            byAddress.set(endpoint.address, { ...endpoint, object: pods.get(`${service.namespace}/${endpoint.pod}`) })
         }
-        const endpoints = [...seen.values()].sort((a, b) =>
+        const endpoints = [...byAddress.values()].sort((a, b) =>
           (a.pod || a.address).localeCompare(b.pod || b.address, undefined, { numeric: true }),
         )
-        const found = {
+        const summary = {
           ...service,
           endpoints,
           targets: [...targets],
-          routes: routes.get(place) || [],
-          ready: endpoints.filter((one) => one.ready).length,
+          routes: routes.get(key) || [],
+          ready: endpoints.filter((endpoint) => endpoint.ready).length,
         }
-        found.message = silent(found, view)
-        found.level = found.message ? 'bad' : endpoints.length > found.ready ? 'warn' : 'ok'
-        return found
+        summary.message = endpointProblem(summary, view)
+        summary.level = summary.message ? 'bad' : endpoints.length > summary.ready ? 'warn' : 'ok'
+        return summary
       })
   })
 
-// Why no ready endpoints for a Service; empty: something does.
-function silent({ namespace, selector, selectorText, endpoints, ready, type }, view) {
+// Explain why a Service has no ready endpoints. Returns '' if there is nothing to report.
+function endpointProblem({ namespace, selector, selectorText, endpoints, ready, type }, view) {
   if (
     ready ||
     type === 'ExternalName' ||
@@ -158,49 +158,49 @@ function silent({ namespace, selector, selectorText, endpoints, ready, type }, v
   )
     return ''
   if (!selector) return 'no endpoint is ready'
-  const wanted = Object.entries(selector)
+  const requirements = Object.entries(selector)
   const matching = view
     .list('pods')
-    .filter((pod) => pod.namespace === namespace && !pod.ended && wanted.every(([key, value]) => pod.labels[key] === value))
+    .filter((pod) => pod.namespace === namespace && !pod.ended && requirements.every(([key, value]) => pod.labels[key] === value))
   if (!matching.length) return `no pod matches the selector ${selectorText}`
   return matching.length === 1 ? 'the only matching pod is not ready' : `${matching.length} pods match, none is ready`
 }
 
-// What a person should look at, the worst first: { about, level, what, message, since }.
+// The objects that need attention, most severe first: { about, level, what, message, since }.
 export const problems = (view) =>
   view.derive(
     'problems',
     ['nodes', 'pods', 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs', 'services', 'endpointSlices', 'ingresses'],
     () => {
-      const found = []
+      const result = []
       for (const node of view.list('nodes')) {
         if (node.level === 'bad')
-          found.push({ about: node, level: 'bad', what: node.word, message: node.message, since: node.since })
+          result.push({ about: node, level: 'bad', what: node.word, message: node.message, since: node.since })
       }
-      const silenced = new Set()
-      for (const one of workloads(view)) {
-        if (one.level !== 'bad' && one.level !== 'warn') continue
-        const ill = one.pods.filter((pod) => pod.level === one.level && !pod.deleting)
-        const first = ill[0]
-        for (const pod of ill) silenced.add(`${pod.namespace}/${pod.name}`)
+      const reportedPods = new Set()
+      for (const workload of workloads(view)) {
+        if (workload.level !== 'bad' && workload.level !== 'warn') continue
+        const unhealthy = workload.pods.filter((pod) => pod.level === workload.level && !pod.deleting)
+        const first = unhealthy[0]
+        for (const pod of unhealthy) reportedPods.add(`${pod.namespace}/${pod.name}`)
         const count =
-          one.alone || !first
+          workload.alone || !first
             ? ''
-            : `${ill.length} of ${plural(one.pods.filter((pod) => !pod.ended || pod.level === 'bad').length, 'pod')}: `
-        const word = first ? (first.level === 'warn' ? 'not ready' : first.word) : one.reason
-        found.push({
-          about: one,
-          level: one.level,
+            : `${unhealthy.length} of ${plural(workload.pods.filter((pod) => !pod.ended || pod.level === 'bad').length, 'pod')}: `
+        const word = first ? (first.level === 'warn' ? 'not ready' : first.word) : workload.reason
+        result.push({
+          about: workload,
+          level: workload.level,
           what: count + word,
-          message: first?.message || one.message,
-          since: first ? first.created : one.created,
+          message: first?.message || workload.message,
+          since: first ? first.created : workload.created,
         })
       }
-      for (const one of services(view)) {
-        if (one.message && one.endpoints.every((endpoint) => !silenced.has(`${one.namespace}/${endpoint.pod}`)))
-          found.push({ about: one, level: 'warn', what: 'no ready endpoints', message: one.message, since: one.created })
+      for (const service of services(view)) {
+        if (service.message && service.endpoints.every((endpoint) => !reportedPods.has(`${service.namespace}/${endpoint.pod}`)))
+          result.push({ about: service, level: 'warn', what: 'no ready endpoints', message: service.message, since: service.created })
       }
-      return found.sort((a, b) => RANK[a.level] - RANK[b.level] || b.since - a.since)
+      return result.sort((a, b) => RANK[a.level] - RANK[b.level] || b.since - a.since)
     },
   )
 

@@ -1,4 +1,4 @@
-// What controllers and agents tell, the newest first.
+// The list of events, newest first.
 
 import { html, useState } from './vendor/htm-preact.js'
 import { events } from './cluster.js'
@@ -6,29 +6,29 @@ import { Age, Name, Note, refusal } from './parts.js'
 import { Rows } from './rows.js'
 
 const COLUMNS = [
-  { label: 'Last seen', sort: (one) => one.time },
-  { label: 'Reason', sort: (one) => one.reason },
-  { label: 'Object', sort: (one) => one.about.name },
-  { label: 'Message', sort: (one) => one.message },
-  { label: 'Count', number: true, sort: (one) => one.count },
+  { label: 'Last seen', sort: (event) => event.time },
+  { label: 'Reason', sort: (event) => event.reason },
+  { label: 'Object', sort: (event) => event.about.name },
+  { label: 'Message', sort: (event) => event.message },
+  { label: 'Count', number: true, sort: (event) => event.count },
 ]
 
-const cells = (one) => [
-  html`<${Age} since=${one.time} />`,
-  html`<span class=${one.level === 'warn' ? 'warn' : ''}>${one.reason}</span>`,
-  html`<${Name} one=${one.about} /><span class="kind">${one.about.kind}</span>`,
-  html`<span title=${one.message}>${one.message}</span>`,
-  one.count > 1 ? one.count : '',
+const cells = (event) => [
+  html`<${Age} since=${event.time} />`,
+  html`<span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span>`,
+  html`<${Name} object=${event.about} /><span class="kind">${event.about.kind}</span>`,
+  html`<span title=${event.message}>${event.message}</span>`,
+  event.count > 1 ? event.count : '',
 ]
 
-export const EventRows = ({ found }) =>
-  html`<${Rows} kind="events" label="Events" rows=${found} columns=${COLUMNS} cells=${cells} keyOf=${(one) => one.uid} />`
+export const EventRows = ({ items }) =>
+  html`<${Rows} kind="events" label="Events" rows=${items} columns=${COLUMNS} cells=${cells} keyOf=${(event) => event.uid} />`
 
 export function Events({ view, inside }) {
   const [onlyWarnings, setOnlyWarnings] = useState(false)
   const all = events(view).filter(inside)
-  const warnings = all.filter((one) => one.level === 'warn')
-  const shown = onlyWarnings ? warnings : all
+  const warnings = all.filter((event) => event.level === 'warn')
+  const visible = onlyWarnings ? warnings : all
   return html`<div class="fill">
     <div class="title">
       <h1>Events <small>${all.length}</small></h1>
@@ -39,7 +39,7 @@ export function Events({ view, inside }) {
       </label>
     </div>
     ${refusal(view, 'events')} ${
-      shown.length ? html`<${EventRows} found=${shown} />` : html`<${Note}>No events in the last hour.<//>`
+      visible.length ? html`<${EventRows} items=${visible} />` : html`<${Note}>No events in the last hour.<//>`
     }
   </div>`
 }

@@ -1,4 +1,4 @@
-// The search box: names, kinds, labels and addresses, as one types.
+// The search box, which searches names, kinds, labels and addresses as the user types.
 
 import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
 import { search } from './cluster.js'
@@ -7,7 +7,7 @@ import { Mark, Name, Note } from './parts.js'
 import { href, hrefOf } from './route.js'
 import { Rows } from './rows.js'
 
-const SHOWN = 10
+const MAX_SUGGESTIONS = 10
 const NO_RESULTS = 'No matching kind, name, label or address.'
 
 export function Finder({ view }) {
@@ -28,9 +28,9 @@ export function Finder({ view }) {
   }, [])
 
   const all = open ? search(view, text) : []
-  const found = all.slice(0, SHOWN)
-  const go = (where) => {
-    location.hash = where
+  const suggestions = all.slice(0, MAX_SUGGESTIONS)
+  const go = (hash) => {
+    location.hash = hash
     setOpen(false)
     input.current.blur()
   }
@@ -38,13 +38,13 @@ export function Finder({ view }) {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key]
     if (step) {
       event.preventDefault()
-      setChosen(Math.max(-1, Math.min(found.length - 1, chosen + step)))
+      setChosen(Math.max(-1, Math.min(suggestions.length - 1, chosen + step)))
     } else if (event.key === 'Enter' && text.trim())
       go(
-        found[chosen]
-          ? hrefOf(found[chosen])
-          : found.length === 1 && !discovery.searching
-            ? hrefOf(found[0])
+        suggestions[chosen]
+          ? hrefOf(suggestions[chosen])
+          : suggestions.length === 1 && !discovery.searching
+            ? hrefOf(suggestions[0])
             : href(['search', text.trim()]),
       )
     else if (event.key === 'Escape') {
@@ -64,7 +64,7 @@ export function Finder({ view }) {
       placeholder="Search   /"
       aria-label="Search names, labels and addresses"
       role="combobox"
-      aria-expanded=${found.length > 0}
+      aria-expanded=${suggestions.length > 0}
       aria-controls="found"
       aria-activedescendant=${chosen >= 0 ? `found-${chosen}` : null}
       autocomplete="off"
@@ -78,19 +78,19 @@ export function Finder({ view }) {
       open &&
       text.trim() &&
       html`<ul id="found" role="listbox" aria-label="Search results">
-      ${found.map(
-        (one, index) => html`<li
+      ${suggestions.map(
+        (object, index) => html`<li
           id=${`found-${index}`}
           role="option"
           aria-selected=${index === chosen}
-          onPointerDown=${(event) => (event.preventDefault(), go(hrefOf(one)))}
+          onPointerDown=${(event) => (event.preventDefault(), go(hrefOf(object)))}
         >
-          <span class="faint">${one.kind}</span>
-          <span class="name">${one.namespace && html`<span class="faint">${one.namespace}/</span>`}${one.name}</span>
+          <span class="faint">${object.kind}</span>
+          <span class="name">${object.namespace && html`<span class="faint">${object.namespace}/</span>`}${object.name}</span>
         </li>`,
       )}
       <li class="faint" role="presentation">
-        ${all.length > SHOWN ? `Press Enter to show all ${all.length}` : discovery.searching ? 'Searching…' : all.length ? '' : NO_RESULTS}
+        ${all.length > MAX_SUGGESTIONS ? `Press Enter to show all ${all.length}` : discovery.searching ? 'Searching…' : all.length ? '' : NO_RESULTS}
       </li>
     </ul>`
     }
@@ -98,17 +98,17 @@ export function Finder({ view }) {
 }
 
 const COLUMNS = [
-  { label: 'Kind', sort: (one) => one.kind },
-  { label: 'Name', sort: (one) => one.name },
-  { label: 'Status', sort: (one) => one.word || '' },
-  { label: 'Address', sort: (one) => one.address || '' },
+  { label: 'Kind', sort: (object) => object.kind },
+  { label: 'Name', sort: (object) => object.name },
+  { label: 'Status', sort: (object) => object.word || '' },
+  { label: 'Address', sort: (object) => object.address || '' },
 ]
 
-const cells = (one) => [
-  one.kind,
-  html`${one.level && html`<${Mark} level=${one.level} />`}<${Name} one=${one} />`,
-  one.word || '',
-  html`<code>${one.address || ''}</code>`,
+const cells = (object) => [
+  object.kind,
+  html`${object.level && html`<${Mark} level=${object.level} />`}<${Name} object=${object} />`,
+  object.word || '',
+  html`<code>${object.address || ''}</code>`,
 ]
 
 export function Found({ view, text }) {
@@ -120,7 +120,7 @@ export function Found({ view, text }) {
       all.length
         ? html`<${Rows}
           kind="found" label="Search results" rows=${all} columns=${COLUMNS} cells=${cells}
-          keyOf=${(one) => one.kind + one.uid}
+          keyOf=${(object) => object.kind + object.uid}
         />`
         : html`<${Note}>${discovery.searching ? 'Searching…' : NO_RESULTS}<//>`
     }

@@ -18,8 +18,8 @@ const SUFFIXES = {
 
 // A quantity as Kubernetes writes it: "250m" is 0.25.
 export function quantity(text) {
-  const found = /^([\d.eE+-]+?)([numkMGTP]|[KMGTP]i)?$/.exec(String(text ?? 0))
-  return found ? Number(found[1]) * (SUFFIXES[found[2]] ?? 1) : 0
+  const match = /^([\d.eE+-]+?)([numkMGTP]|[KMGTP]i)?$/.exec(String(text ?? 0))
+  return match ? Number(match[1]) * (SUFFIXES[match[2]] ?? 1) : 0
 }
 
 export const cores = (value) =>
@@ -41,7 +41,7 @@ export function bytes(value) {
   return `${value >= 10 || unit === 0 ? Math.round(value) : value.toFixed(1).replace(/\.0$/, '')} ${units[unit]}`
 }
 
-// How long, in one unit: what is shown shall not change without need.
+// Format a duration in a single unit, so that the displayed text changes rarely.
 export function span(ms) {
   const s = Math.max(0, Math.floor(ms / 1000))
   if (s < 120) return `${s}s`

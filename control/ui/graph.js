@@ -1,4 +1,4 @@
-// What something used over time, drawn by uPlot.
+// A graph of resource usage over time, drawn with uPlot.
 
 import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
 import { clockTime, span } from './format.js'
@@ -6,17 +6,17 @@ import { useWidth } from './parts.js'
 import { store } from './store.js'
 
 const HEIGHT = 96
-const LEAST_S = 300 // that are shown, however little was measured
+const MIN_RANGE_S = 300 // the shortest time range that a graph shows
 const dark = matchMedia('(prefers-color-scheme: dark)')
 
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim()
 
-// samples: [[time, value], …]; say: a value as text; asked: what was requested, as a line.
-export function Graph({ title, samples, say, asked }) {
+// samples: [[time, value], …]. format: converts a value to text. requested: drawn as a dashed line.
+export function Graph({ title, samples, format, requested }) {
   const [ref, width] = useWidth()
   const plot = useRef()
   const [theme, setTheme] = useState(dark.matches)
-  const [pointed, setPointed] = useState(null)
+  const [hovered, setHovered] = useState(null)
   useEffect(() => {
     const listen = () => setTheme(dark.matches)
     dark.addEventListener('change', listen)
@@ -24,8 +24,8 @@ export function Graph({ title, samples, say, asked }) {
   }, [])
 
   const times = samples.map(([time]) => time / 1000)
-  const most = Math.max(...samples.map(([, value]) => value))
-  const line = asked && asked < 4 * most ? asked : null // far above it would press the curve to the ground
+  const peak = Math.max(...samples.map(([, value]) => value))
+  const line = requested && requested < 4 * peak ? requested : null // a much higher line would flatten the curve
   const data = [times, samples.map(([, value]) => value), times.map(() => line)]
   useEffect(() => {
     if (!width) return undefined
@@ -42,8 +42,8 @@ export function Graph({ title, samples, say, asked }) {
         legend: { show: false },
         cursor: { y: false, drag: { x: false, y: false }, points: { size: 6 } },
         scales: {
-          x: { range: (_, first, last) => [Math.min(first, last - LEAST_S), last] },
-          y: { range: (_, __, most) => [0, most * 1.15 || 1] },
+          x: { range: (_, first, last) => [Math.min(first, last - MIN_RANGE_S), last] },
+          y: { range: (_, __, peak) => [0, peak * 1.15 || 1] },
         },
         axes: [
           {
@@ -51,9 +51,9 @@ export function Graph({ title, samples, say, asked }) {
             grid: { show: false },
             size: 20,
             space: 70,
-            values: (_, marks) => marks.map((one) => clockTime(one * 1000).slice(0, 5)),
+            values: (_, marks) => marks.map((seconds) => clockTime(seconds * 1000).slice(0, 5)),
           },
-          { ...text, size: 52, space: 28, values: (_, marks) => marks.map(say) },
+          { ...text, size: 52, space: 28, values: (_, marks) => marks.map(format) },
         ],
         series: [
           {},
@@ -65,7 +65,7 @@ export function Graph({ title, samples, say, asked }) {
           },
           { stroke: colour('--faint'), width: 1, dash: [4, 4], points: { show: false } },
         ],
-        hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },
+        hooks: { setCursor: [({ cursor }) => setHovered(cursor.idx ?? null)] },
       },
       data,
       ref.current,
@@ -74,12 +74,12 @@ export function Graph({ title, samples, say, asked }) {
   }, [width, theme])
   useEffect(() => plot.current?.setData(data), [samples.length, samples.at(-1)?.[0], line])
 
-  const shown = samples[pointed] || samples.at(-1)
+  const sample = samples[hovered] || samples.at(-1)
   return html`<figure class="graph">
     <figcaption>
-      ${title} ${shown && html`<strong>${say(shown[1])}</strong>`} ${
-        asked > 0 && html`<span class="faint">of ${say(asked)} requested</span>`
-      } ${samples[pointed] && html`<span class="faint">${span(store.now() - shown[0])} ago</span>`}
+      ${title} ${sample && html`<strong>${format(sample[1])}</strong>`} ${
+        requested > 0 && html`<span class="faint">of ${format(requested)} requested</span>`
+      } ${samples[hovered] && html`<span class="faint">${span(store.now() - sample[0])} ago</span>`}
     </figcaption>
     <div ref=${ref}></div>
   </figure>`

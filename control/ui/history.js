@@ -1,4 +1,4 @@
-// What became of an object: each write with when, who, what led to it, and the fields that it changed.
+// An object's history: the time, actor, cause and changed fields of each write.
 
 import { html, useEffect, useState } from './vendor/htm-preact.js'
 import { canAct, openUndo } from './actions/dialog.js'
@@ -7,9 +7,9 @@ import { clockTime, fullTime } from './format.js'
 import { Note } from './parts.js'
 import { store, travel } from './store.js'
 
-const SHOWN = 300 // writes, most of which are usually status updates
-const SETTLED_MS = 500 // writes within it are fetched together
-const LONGEST = 160 // characters of a value
+const MAX_ENTRIES = 300 // writes, most of which are usually status updates
+const DEBOUNCE_MS = 500 // writes within it are fetched together
+const MAX_VALUE_LENGTH = 160 // characters of a value
 const VERBS = { ADDED: 'created it', MODIFIED: 'changed it', DELETED: 'deleted it' }
 
 // Fields that controllers and agents keep up to date.
@@ -29,11 +29,11 @@ const relevant = (entries, withStatus) =>
     }))
     .filter((entry) => entry.kind !== 'MODIFIED' || entry.beforeForgotten || entry.changes.length > 0)
 
-const short = (text) =>
-  text === undefined || text === '' ? '(none)' : text.length > LONGEST ? `${text.slice(0, LONGEST)}…` : text
+const truncate = (text) =>
+  text === undefined || text === '' ? '(none)' : text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text
 
 // "user:alice/kubectl" is alice, "node:node-1" the node, anything else a part of the control plane.
-function who(actor) {
+function actorName(actor) {
   const [, kind, name] = /^(\w+):(?:system:serviceaccount:)?([^/]+)/.exec(actor || 'the control plane') || [
     null,
     '',
@@ -44,21 +44,21 @@ function who(actor) {
 
 export function History({ object, hidden }) {
   const { apiVersion, kind, metadata } = object
-  const [found, setFound] = useState(null)
+  const [response, setResponse] = useState(null)
   const [withStatus, setWithStatus] = useState(false)
   const [message, setMessage] = useState('')
   useEffect(() => {
     const read = () =>
-      call('history', { apiVersion, kind, namespace: metadata.namespace || '', name: metadata.name, limit: SHOWN }).then(
-        setFound,
+      call('history', { apiVersion, kind, namespace: metadata.namespace || '', name: metadata.name, limit: MAX_ENTRIES }).then(
+        setResponse,
         (error) => setMessage(error.message),
       )
-    const due = setTimeout(read, found ? SETTLED_MS : 0)
-    return () => clearTimeout(due)
+    const timer = setTimeout(read, response ? DEBOUNCE_MS : 0)
+    return () => clearTimeout(timer)
   }, [metadata.uid, metadata.resourceVersion])
-  if (!found) return html`<${Note}>${message || 'Loading…'}<//>`
+  if (!response) return html`<${Note}>${message || 'Loading…'}<//>`
   const until = store.past?.time ?? Infinity
-  const entries = (found.entries || []).filter((entry) => Date.parse(entry.time) <= until)
+  const entries = (response.entries || []).filter((entry) => Date.parse(entry.time) <= until)
   const statusUpdates = relevant(entries, true).length - relevant(entries, false).length
   return html`<div class="choices">
     <label>
@@ -74,10 +74,10 @@ export function History({ object, hidden }) {
             onClick=${() => travel(Date.parse(entry.time) + 1)}
           >${clockTime(entry.time)}</button>
           <div>
-            <p><strong>${who(entry.cause?.actor)}</strong> ${VERBS[entry.kind] || VERBS.ADDED}${
+            <p><strong>${actorName(entry.cause?.actor)}</strong> ${VERBS[entry.kind] || VERBS.ADDED}${
               entry.chain?.some((link) => link.actor !== entry.cause?.actor) &&
               html`<span class="faint"> caused by ${entry.chain
-                .map((link) => who(link.actor))
+                .map((link) => actorName(link.actor))
                 .filter((name, index, all) => name !== all[index - 1])
                 .join(' ‹ ')}</span>`
             }${
@@ -91,7 +91,7 @@ export function History({ object, hidden }) {
               ${entry.changes.map(
                 ({ path, before, after }) => html`<div>
                   <dt>${path}</dt>
-                  <dd>${hidden ? 'changed' : html`<del>${short(before)}</del> → <ins>${short(after)}</ins>`}</dd>
+                  <dd>${hidden ? 'changed' : html`<del>${truncate(before)}</del> → <ins>${truncate(after)}</ins>`}</dd>
                 </div>`,
               )}
             </dl>`
@@ -102,8 +102,8 @@ export function History({ object, hidden }) {
     )}
   </ol>
   ${
-    found.more
+    response.more
       ? html`<${Note}>To see older changes, run: steer history ${kind.toLowerCase()}/${metadata.name}<//>`
-      : html`<${Note}>The history begins at ${fullTime(found.oldestTime)}.<//>`
+      : html`<${Note}>The history begins at ${fullTime(response.oldestTime)}.<//>`
   }</div>`
 }

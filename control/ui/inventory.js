@@ -61,7 +61,7 @@ const requested = (resource, format) => [
   (node) => `${format(node.asked[resource])} of ${format(node.room[resource])}`,
 ]
 const NODE_COLUMNS = {
-  Name: [(node) => node.name, (node) => marked(node.level, html`<${Name} one=${node} />`)],
+  Name: [(node) => node.name, (node) => marked(node.level, html`<${Name} object=${node} />`)],
   Status: [(node) => node.word, (node) => html`<span class=${node.level}>${node.word}</span>`],
   Pods: requested('pods', String),
   'CPU requests': requested('cpu', cores),

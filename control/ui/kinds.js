@@ -9,7 +9,7 @@ import { Rows } from './rows.js'
 import { revisionQuery, store } from './store.js'
 
 const TABLE = 'application/json;as=Table;v=v1;g=meta.k8s.io'
-const SETTLED_MS = 300 // changes within it are fetched together
+const DEBOUNCE_MS = 300 // changes within it are fetched together
 const RECONNECT_MS = 5000
 const STATUS_LEVELS = [
   [/^(Bound|Available|Active|Ready|Running)$/, 'ok'],
@@ -71,28 +71,28 @@ function useTable(kind) {
   const revision = store.past?.revision
   useEffect(() => {
     let watch
-    let due = 0
-    let left = false
+    let timer = 0
+    let cancelled = false
     const read = async () => {
-      due = 0
+      timer = 0
       try {
         const table = await listKind(kind, revision ? revisionQuery(revision) : '', TABLE)
-        if (left) return
+        if (cancelled) return
         setState({ table })
         if (watch || revision) return
         watch = socket(`${table.path}?watch=1&resourceVersion=${table.metadata.resourceVersion || ''}`, 'watch')
-        watch.onmessage = () => (due ||= setTimeout(read, SETTLED_MS))
-        watch.onclose = () => left || ((watch = null), (due ||= setTimeout(read, RECONNECT_MS)))
+        watch.onmessage = () => (timer ||= setTimeout(read, DEBOUNCE_MS))
+        watch.onclose = () => cancelled || ((watch = null), (timer ||= setTimeout(read, RECONNECT_MS)))
       } catch (error) {
-        if (left) return
+        if (cancelled) return
         setState({ message: error.message })
-        due ||= setTimeout(read, RECONNECT_MS)
+        timer ||= setTimeout(read, RECONNECT_MS)
       }
     }
     read()
     return () => {
-      left = true
-      clearTimeout(due)
+      cancelled = true
+      clearTimeout(timer)
       watch?.close()
     }
   }, [store.namespace, revision])
@@ -103,13 +103,13 @@ function KindTable({ kind, title, children }) {
   const { table, message } = useTable(kind)
   const [filter, setFilter] = useState('')
   const rows = (table?.rows || []).filter((row) => matches(filter, row.object.metadata.namespace, ...row.cells))
-  const shown = (table?.columnDefinitions || [])
+  const visibleColumns = (table?.columnDefinitions || [])
     .map((column, index) => ({ ...column, index }))
     .filter((column) => !column.priority)
-  const columns = shown.map(({ name, index }) => ({ label: name, sort: (row) => row.cells[index] ?? '' }))
+  const columns = visibleColumns.map(({ name, index }) => ({ label: name, sort: (row) => row.cells[index] ?? '' }))
   const cells = (row) => {
     const { namespace, name } = row.object.metadata
-    const [, ...others] = shown.map((column) => {
+    const [, ...others] = visibleColumns.map((column) => {
       const text = String(row.cells[column.index] ?? '')
       const level = column.name === 'Status' && STATUS_LEVELS.find(([pattern]) => pattern.test(text))?.[1]
       return html`${level && html`<${Mark} level=${level} />`}<span title=${text}>${text}</span>`

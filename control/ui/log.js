@@ -15,7 +15,7 @@ const REDRAW_MS = 150
 const RECONNECT_MS = 3000
 const ALL_PODS = 'All pods'
 const ALL_CONTAINERS = 'All containers'
-const CODES = /\x1b(\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[@-Z\\-_])/g // a terminal's: colours and the like
+const ESCAPE_CODES = /\x1b(\[[0-9;?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[@-Z\\-_])/g // a terminal's: colours and the like
 
 let lastId = 0
 
@@ -23,7 +23,7 @@ let lastId = 0
 function parseLine(line, source) {
   const [stamp = '', seconds = '', fraction = ''] = /^(\d{4}-[\d-]+T[\d:]+)(?:\.(\d+))?Z /.exec(line) || []
   const time = seconds && `${seconds}.${fraction.padEnd(9, '0')}Z`
-  return { id: (lastId += 1), source, time, text: line.slice(stamp.length).replace(CODES, '').replace(/\r$/, '') }
+  return { id: (lastId += 1), source, time, text: line.slice(stamp.length).replace(ESCAPE_CODES, '').replace(/\r$/, '') }
 }
 
 const byTime = (a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0)
@@ -127,10 +127,10 @@ function useLines(sources, selection, previous, until) {
 }
 
 function highlighted(text, search) {
-  const at = search ? text.toLowerCase().indexOf(search) : -1
-  return at < 0
+  const index = search ? text.toLowerCase().indexOf(search) : -1
+  return index < 0
     ? text
-    : html`${text.slice(0, at)}<mark>${text.slice(at, at + search.length)}</mark>${text.slice(at + search.length)}`
+    : html`${text.slice(0, index)}<mark>${text.slice(index, index + search.length)}</mark>${text.slice(index + search.length)}`
 }
 
 function save(name, text) {
@@ -179,8 +179,8 @@ export function Log({ pods, name }) {
     const failure = results.find((result) => result.reason)
     setDownloadError(failure ? `The download is incomplete: ${failure.reason.message}` : '')
     const format = (line) => `${timestamps ? `${line.time} ` : ''}${all.length > 1 ? `[${line.source.name}] ` : ''}${line.text}\n`
-    const whole = results.flatMap((result) => result.value || []).sort(byTime)
-    if (whole.length || !failure) save(`${podName === ALL_PODS ? name : podName}.log`, whole.map(format).join(''))
+    const allLines = results.flatMap((result) => result.value || []).sort(byTime)
+    if (allLines.length || !failure) save(`${podName === ALL_PODS ? name : podName}.log`, allLines.map(format).join(''))
   }
   const toggle = (option, label) =>
     html`<label>

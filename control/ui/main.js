@@ -13,7 +13,7 @@ import { begin as beginStore, lookAt, store, subscribe, travel } from './store.j
 import { TimeBar } from './timebar.js'
 import { begin as beginUsage } from './usage.js'
 
-const TICK_MS = 5000 // ages grow
+const TICK_MS = 5000 // redraw periodically, to update ages
 
 function Page({ user }) {
   const [, redraw] = useState(0)
@@ -21,30 +21,30 @@ function Page({ user }) {
   const { parts, asked } = route()
   const [view = 'overview', ...rest] = parts
   useEffect(() => {
-    const again = () => redraw((count) => count + 1)
-    const moved = () => {
-      const { asked: now } = route()
-      const at = Date.parse(now.get('at')) || null
-      if ((now.get('namespace') || '') !== store.namespace) lookAt(now.get('namespace') || '')
+    const rerender = () => redraw((count) => count + 1)
+    const onHashChange = () => {
+      const { asked: params } = route()
+      const at = Date.parse(params.get('at')) || null
+      if ((params.get('namespace') || '') !== store.namespace) lookAt(params.get('namespace') || '')
       if (at !== (store.past?.time ?? null)) travel(at)
-      again()
+      rerender()
       main.current?.focus({ preventScroll: true })
     }
     const stop = subscribe(() => {
-      const { parts: now, asked: with_ } = route()
-      with_.delete('at')
-      with_.delete('namespace')
-      const here = href(now, with_) // with what was chosen since
-      if (here !== location.hash) history.replaceState(null, '', here)
-      again()
+      const { parts: currentParts, asked: params } = route()
+      params.delete('at')
+      params.delete('namespace')
+      const hash = href(currentParts, params) // includes the selected namespace and time
+      if (hash !== location.hash) history.replaceState(null, '', hash)
+      rerender()
     })
-    addEventListener('hashchange', moved)
-    const ticking = setInterval(again, TICK_MS)
-    moved()
+    addEventListener('hashchange', onHashChange)
+    const timer = setInterval(rerender, TICK_MS)
+    onHashChange()
     return () => {
       stop()
-      removeEventListener('hashchange', moved)
-      clearInterval(ticking)
+      removeEventListener('hashchange', onHashChange)
+      clearInterval(timer)
     }
   }, [])
   const title = view === 'object' ? rest[4] : view === 'search' ? rest[0] : VIEWS[view]?.[0]
@@ -54,22 +54,22 @@ function Page({ user }) {
 
   if (!store.signedIn)
     return html`<${SignIn} message="You are signed out: \`steer ui\` has stopped, or the token has expired." />`
-  const shown = store.view
-  const inside = (one) => !store.namespace || one.namespace === store.namespace
-  const lost = !store.past && Object.values(shown.of).filter((one) => one.state === 'lost')
+  const data = store.view
+  const inside = (object) => !store.namespace || object.namespace === store.namespace
+  const lost = !store.past && Object.values(data.of).filter((collection) => collection.state === 'lost')
   const content = () => {
     if (view === 'object' && rest.length === 5)
-      return html`<${ObjectPage} key=${rest.join('/')} view=${shown} parts=${rest} asked=${asked} />`
-    if (view === 'search') return html`<${Found} view=${shown} text=${rest.join('/')} />`
+      return html`<${ObjectPage} key=${rest.join('/')} view=${data} parts=${rest} asked=${asked} />`
+    if (view === 'search') return html`<${Found} view=${data} text=${rest.join('/')} />`
     if (view === 'apply') return html`<${ApplyPage} />`
-    return html`<${(VIEWS[view] || VIEWS.overview)[1]} key=${view} view=${shown} parts=${rest} inside=${inside} />`
+    return html`<${(VIEWS[view] || VIEWS.overview)[1]} key=${view} view=${data} parts=${rest} inside=${inside} />`
   }
   return html`
     <button type="button" class="skip" onClick=${() => main.current.focus()}>Skip to content</button>
     <header class="top">
       <a class="cluster" href=${href([])}>${about.cluster || 'Cluster'}</a>
-      <${Finder} view=${shown} />
-      <${Namespaces} view=${shown} />
+      <${Finder} view=${data} />
+      <${Namespaces} view=${data} />
       ${
         canAct()
           ? html`<a class="button" href=${href(['apply'])}>Apply YAML</a>`
@@ -88,7 +88,7 @@ function Page({ user }) {
 }
 
 function Namespaces({ view }) {
-  const known = new Set([...view.list('namespaces').map((one) => one.name), about.namespace || 'default', store.namespace])
+  const known = new Set([...view.list('namespaces').map((namespace) => namespace.name), about.namespace || 'default', store.namespace])
   const choose = ({ target }) => lookAt(target.value)
   return html`<select class="namespaces" aria-label="Namespace" onChange=${choose}>
     <option value="" selected=${!store.namespace}>All namespaces</option>

@@ -1,4 +1,4 @@
-// One object: how it is and why, what belongs to it, its use, output, history and YAML.
+// The page of one object: status, related objects, resource usage, logs, history and YAML.
 
 import { html, useEffect, useState } from './vendor/htm-preact.js'
 import { ActionButtons } from './actions/buttons.js'
@@ -22,61 +22,61 @@ import { recall, samples } from './usage.js'
 import { Why } from './why.js'
 import { Pods } from './workloads.js'
 
-const AGAIN_MS = 5000
-const RELATED = 40 // events
-const SUMMED = 30 // pods whose past is asked for
+const RETRY_MS = 5000
+const MAX_EVENTS = 40 // in the summary
+const MAX_HISTORY_PODS = 30 // the usage history is loaded for at most this many pods
 const BUILT_IN = ['v1', 'apps/v1', 'batch/v1'] // custom kinds may have the same names as theirs
 
-// The whole object as it is, or as it was at the time that is looked at: { object, message, gone }.
+// The full object, either live or at the selected time: { object, message, gone }.
 function useObject(parts) {
-  const [found, setFound] = useState({})
+  const [state, setState] = useState({})
   const path = apiPath(parts)
   const revision = store.past && !store.past.message ? store.past.revision : ''
   useEffect(() => {
-    let wire
-    let due = 0
-    let left = false
-    const only = `fieldSelector=${encodeURIComponent(`metadata.name=${parts[4]}`)}`
-    const many = apiPath(parts.slice(0, 4))
+    let watch
+    let timer = 0
+    let cancelled = false
+    const selector = `fieldSelector=${encodeURIComponent(`metadata.name=${parts[4]}`)}`
+    const listPath = apiPath(parts.slice(0, 4))
     const read = async () => {
       try {
         if (revision) {
-          const list = await get(`${many}${revisionQuery(revision)}&${only}`)
+          const list = await get(`${listPath}${revisionQuery(revision)}&${selector}`)
           const object = list.items[0] && { kind: list.kind.replace(/List$/, ''), apiVersion: list.apiVersion, ...list.items[0] }
-          if (!left) setFound({ object, message: object ? '' : 'This object did not exist at the selected time.' })
+          if (!cancelled) setState({ object, message: object ? '' : 'This object did not exist at the selected time.' })
           return
         }
         const object = await get(path)
-        if (left) return
-        setFound({ object })
-        wire = socket(`${many}?watch=1&resourceVersion=${object.metadata.resourceVersion}&${only}`, 'watch')
-        wire.onmessage = ({ data }) => {
-          const { type, object: now } = JSON.parse(data)
-          if (type !== 'ERROR' && type !== 'BOOKMARK') setFound({ object: now, gone: type === 'DELETED' })
+        if (cancelled) return
+        setState({ object })
+        watch = socket(`${listPath}?watch=1&resourceVersion=${object.metadata.resourceVersion}&${selector}`, 'watch')
+        watch.onmessage = ({ data }) => {
+          const { type, object: updated } = JSON.parse(data)
+          if (type !== 'ERROR' && type !== 'BOOKMARK') setState({ object: updated, gone: type === 'DELETED' })
         }
-        wire.onclose = () => left || (due = setTimeout(read, AGAIN_MS))
+        watch.onclose = () => cancelled || (timer = setTimeout(read, RETRY_MS))
       } catch (error) {
-        if (left) return
-        setFound((last) => (error.code === 404 && last.object ? { ...last, gone: true } : { ...last, message: error.message }))
-        due = setTimeout(read, AGAIN_MS)
+        if (cancelled) return
+        setState((last) => (error.code === 404 && last.object ? { ...last, gone: true } : { ...last, message: error.message }))
+        timer = setTimeout(read, RETRY_MS)
       }
     }
     read()
     return () => {
-      left = true
-      clearTimeout(due)
-      wire?.close()
+      cancelled = true
+      clearTimeout(timer)
+      watch?.close()
     }
   }, [path, revision])
-  return found
+  return state
 }
 
 export function ObjectPage({ view, parts, asked }) {
   const { object, message, gone } = useObject(parts)
   if (!object) return html`<div class="scroll"><h1>${parts[4]}</h1><${Note}>${message || 'Loading…'}<//></div>`
   const { kind, metadata } = object
-  const one = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
-  const about = known(view, one)
+  const objectRef = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
+  const about = findDigest(view, objectRef)
   const isPod = kind === 'Pod' && Boolean(about)
   const pods = isPod ? [about] : about?.pods || view.list('pods').filter((pod) => pod.owner && pod.owner.uid === metadata.uid)
   const isWorkload = Boolean(object.spec?.template || object.spec?.jobTemplate) && BUILT_IN.includes(object.apiVersion)
@@ -94,10 +94,10 @@ export function ObjectPage({ view, parts, asked }) {
     <header class="object">
       <p class="faint">
         ${kind}
-        ${one.namespace && html` in <a href=${hrefOf({ kind: 'Namespace', name: one.namespace })}>${one.namespace}</a>`}
+        ${objectRef.namespace && html` in <a href=${hrefOf({ kind: 'Namespace', name: objectRef.namespace })}>${objectRef.namespace}</a>`}
       </p>
       <div class="heading">
-        <h1>${about && html`<${Mark} level=${about.level} />`}${one.name}</h1>
+        <h1>${about && html`<${Mark} level=${about.level} />`}${objectRef.name}</h1>
         ${!gone && html`<${ActionButtons} object=${object} />`}
       </div>
       ${gone && html`<p class="bad">This object has been deleted. Its last state is shown.</p>`}
@@ -108,41 +108,41 @@ export function ObjectPage({ view, parts, asked }) {
         )}
       </nav>
     </header>
-    ${tab === 'log' && html`<${Log} pods=${pods} name=${one.name} />`}
+    ${tab === 'log' && html`<${Log} pods=${pods} name=${objectRef.name} />`}
     ${tab === 'terminal' && html`<${Terminal} pods=${pods} />`}
     ${tab === 'history' && html`<${History} object=${object} hidden=${isSecret} />`}
     ${tab === 'yaml' && html`<${Yaml} object=${object} isSecret=${isSecret} gone=${gone} />`}
-    ${tab === '' && html`<${Summary} view=${view} parts=${parts} object=${object} one=${one} about=${about} pods=${pods} />`}
+    ${tab === '' && html`<${Summary} view=${view} parts=${parts} object=${object} objectRef=${objectRef} about=${about} pods=${pods} />`}
   </div>`
 }
 
-// What the views know of an object.
-function known(view, one) {
-  if (!BUILT_IN.includes(one.apiVersion))
-    return workloads(view).find((workload) => workload.key === keyOf(one) && workload.apiVersion === one.apiVersion)
-  if (one.kind === 'Node') return nodes(view).find(({ name }) => name === one.name)
-  if (one.kind === 'Service') {
-    const found = services(view).find((service) => keyOf(service) === keyOf(one))
-    return found && { ...found, pods: found.endpoints.map((endpoint) => endpoint.object).filter(Boolean) }
+// Find an object's digest in the view.
+function findDigest(view, objectRef) {
+  if (!BUILT_IN.includes(objectRef.apiVersion))
+    return workloads(view).find((workload) => workload.key === keyOf(objectRef) && workload.apiVersion === objectRef.apiVersion)
+  if (objectRef.kind === 'Node') return nodes(view).find(({ name }) => name === objectRef.name)
+  if (objectRef.kind === 'Service') {
+    const match = services(view).find((service) => keyOf(service) === keyOf(objectRef))
+    return match && { ...match, pods: match.endpoints.map((endpoint) => endpoint.object).filter(Boolean) }
   }
-  if (one.kind === 'Pod') return view.of.pods.items.get(`${one.namespace}/${one.name}`)
-  return workloads(view).find((workload) => workload.key === keyOf(one))
+  if (objectRef.kind === 'Pod') return view.of.pods.items.get(`${objectRef.namespace}/${objectRef.name}`)
+  return workloads(view).find((workload) => workload.key === keyOf(objectRef))
 }
 
-function Summary({ view, parts, object, one, about, pods }) {
+function Summary({ view, parts, object, objectRef, about, pods }) {
   const names = new Set(pods.map((pod) => pod.name))
-  const isNode = one.kind === 'Node'
+  const isNode = objectRef.kind === 'Node'
   const ownEvents = events(view).filter(
     ({ about: other, namespace }) =>
-      (other.kind === one.kind && other.name === one.name && (other.namespace || '') === one.namespace) ||
-      (!isNode && other.kind === 'Pod' && namespace === one.namespace && names.has(other.name)),
+      (other.kind === objectRef.kind && other.name === objectRef.name && (other.namespace || '') === objectRef.namespace) ||
+      (!isNode && other.kind === 'Pod' && namespace === objectRef.namespace && names.has(other.name)),
   )
   return html`<div class="scroll summary">
     <div>
       <${Why} parts=${parts} object=${object} about=${about} pods=${pods} />
-      ${one.kind === 'Service' && about && html`<${Section} title="Endpoints"><${Way} service=${about} /><//>`}
+      ${objectRef.kind === 'Service' && about && html`<${Section} title="Endpoints"><${Way} service=${about} /><//>`}
       ${
-        one.kind !== 'Pod' &&
+        objectRef.kind !== 'Pod' &&
         pods.length > 0 &&
         html`<${Section} title="Pods" note=${pods.length}>
         <div class="table" style=${{ height: Math.min(pods.length + 1, 14) * 30 + 2 }}><${Pods} pods=${pods} /></div>
@@ -153,12 +153,12 @@ function Summary({ view, parts, object, one, about, pods }) {
         ownEvents.length > 0 &&
         html`<${Section} title="Events">
         <ol class="latest">
-          ${ownEvents.slice(0, RELATED).map(
+          ${ownEvents.slice(0, MAX_EVENTS).map(
             (event) => html`<li key=${event.uid}>
               <${Age} since=${event.time} />
               <div>
                 <span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> ${
-                  event.about.name !== one.name && html`<${Name} one=${event.about} plain />`
+                  event.about.name !== objectRef.name && html`<${Name} object=${event.about} plain />`
                 }${event.count > 1 && html`<span class="faint"> ${event.count} times</span>`}
                 <p>${event.message}</p>
               </div>
@@ -171,8 +171,8 @@ function Summary({ view, parts, object, one, about, pods }) {
     <aside>
       ${
         (isNode || pods.length > 0) &&
-        one.kind !== 'Service' &&
-        html`<${Use} one=${one} pods=${pods} asked=${isNode ? about?.asked : null} />`
+        objectRef.kind !== 'Service' &&
+        html`<${Usage} objectRef=${objectRef} pods=${pods} asked=${isNode ? about?.asked : null} />`
       }
       <${Related} view=${view} object=${object} pods=${pods} />
       <${Metadata} object=${object} about=${about} />
@@ -181,38 +181,38 @@ function Summary({ view, parts, object, one, about, pods }) {
 }
 
 const STEP_MS = 15000
-const GOOD_MS = 75000 // so long a sample stands for its pod: the oldest are a minute apart
+const SAMPLE_VALID_MS = 75000 // older samples are a minute apart
 
-// The use of several pods together: at each step the last of each.
-function together(keys, what) {
-  const all = keys.map(samples).filter((one) => one.length)
-  const steps = [...new Set(all.flatMap((one) => one.map(([time]) => Math.ceil(time / STEP_MS) * STEP_MS)))].sort((a, b) => a - b)
+// Sum the usage of several pods, using each pod's latest sample at each step.
+function sumUsage(keys, column) {
+  const all = keys.map(samples).filter((series) => series.length)
+  const steps = [...new Set(all.flatMap((series) => series.map(([time]) => Math.ceil(time / STEP_MS) * STEP_MS)))].sort((a, b) => a - b)
   const next = all.map(() => 0)
   return steps.map((step) => {
     let sum = 0
-    all.forEach((one, index) => {
-      while (one[next[index]]?.[0] <= step) next[index] += 1
-      const last = one[next[index] - 1]
-      if (last && step - last[0] <= GOOD_MS) sum += last[what]
+    all.forEach((series, index) => {
+      while (series[next[index]]?.[0] <= step) next[index] += 1
+      const last = series[next[index] - 1]
+      if (last && step - last[0] <= SAMPLE_VALID_MS) sum += last[column]
     })
     return [step, sum]
   })
 }
 
-function Use({ one, pods, asked }) {
-  const keys = one.kind === 'Node' ? [`Node//${one.name}`] : pods.map((pod) => `Pod/${pod.namespace}/${pod.name}`)
+function Usage({ objectRef, pods, asked }) {
+  const keys = objectRef.kind === 'Node' ? [`Node//${objectRef.name}`] : pods.map((pod) => `Pod/${pod.namespace}/${pod.name}`)
   useEffect(() => {
-    if (keys.length <= SUMMED) recall(keys)
+    if (keys.length <= MAX_HISTORY_PODS) recall(keys)
   }, [keys.join()])
-  const sum = (what) => (asked ? asked[what] : pods.reduce((total, pod) => total + (pod.ended ? 0 : pod.asked[what]), 0))
+  const sum = (resource) => (asked ? asked[resource] : pods.reduce((total, pod) => total + (pod.ended ? 0 : pod.asked[resource]), 0))
   const until = store.now()
-  const of = (what) => together(keys, what).filter(([time]) => time <= until + STEP_MS)
-  const cpu = of(1)
+  const usageSeries = (column) => sumUsage(keys, column).filter(([time]) => time <= until + STEP_MS)
+  const cpu = usageSeries(1)
   return html`<${Section} title="Resource usage">
     ${
       cpu.length
-        ? html`<${Graph} title="CPU" samples=${cpu} say=${cores} asked=${sum('cpu')} />
-        <${Graph} title="Memory" samples=${of(2)} say=${bytes} asked=${sum('memory')} />`
+        ? html`<${Graph} title="CPU" samples=${cpu} format=${cores} requested=${sum('cpu')} />
+        <${Graph} title="Memory" samples=${usageSeries(2)} format=${bytes} requested=${sum('memory')} />`
         : html`<${Note}>No metrics${store.past ? ' for the selected time' : ' yet'}.<//>`
     }
   <//>`
@@ -220,9 +220,9 @@ function Use({ one, pods, asked }) {
 
 function Metadata({ object, about }) {
   const { metadata, spec, status } = object
-  const owner = (metadata.ownerReferences || []).find((one) => one.controller)
+  const owner = (metadata.ownerReferences || []).find((candidate) => candidate.controller)
   const conditions = Array.isArray(status?.conditions) ? status.conditions : []
-  const pairs = (found) => Object.entries(found || {}).filter(([name]) => name !== LAST_APPLIED)
+  const pairs = (mapping) => Object.entries(mapping || {}).filter(([name]) => name !== LAST_APPLIED)
   const facts = {
     Created: html`<${Age} since=${Date.parse(metadata.creationTimestamp)} ago />`,
     Terminating: metadata.deletionTimestamp && 'yes',
@@ -240,11 +240,11 @@ function Metadata({ object, about }) {
       html`<${Section} title="Conditions">
       <dl class="facts">
         ${conditions.map(
-          (one) => html`<div key=${one.type}>
-            <dt title=${one.type}>${one.type}</dt>
+          (condition) => html`<div key=${condition.type}>
+            <dt title=${condition.type}>${condition.type}</dt>
             <dd>
-              <span title=${one.message}>${one.status}</span> <span class="faint">
-                ${one.reason} <${Age} since=${Date.parse(one.lastTransitionTime)} />
+              <span title=${condition.message}>${condition.status}</span> <span class="faint">
+                ${condition.reason} <${Age} since=${Date.parse(condition.lastTransitionTime)} />
               </span>
             </dd>
           </div>`,
@@ -253,11 +253,11 @@ function Metadata({ object, about }) {
     <//>`
     }
     ${['labels', 'annotations'].map(
-      (what) =>
-        pairs(metadata[what]).length > 0 &&
-        html`<${Section} title=${what === 'labels' ? 'Labels' : 'Annotations'}>
+      (field) =>
+        pairs(metadata[field]).length > 0 &&
+        html`<${Section} title=${field === 'labels' ? 'Labels' : 'Annotations'}>
           <ul class="pairs">
-            ${pairs(metadata[what]).map(
+            ${pairs(metadata[field]).map(
               ([name, value]) => html`<li title=${`${name}=${value}`}><span class="faint">${name}=</span>${value}</li>`,
             )}
           </ul>

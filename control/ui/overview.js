@@ -1,4 +1,4 @@
-// The first view: what needs attention, the nodes with what runs there and what is free, and what happened last.
+// The overview: problems, nodes with their pods and free capacity, and recent activity.
 
 import { html, useMemo, useState } from './vendor/htm-preact.js'
 import { Changes } from './changes.js'
@@ -11,38 +11,38 @@ import { usage } from './usage.js'
 import { Causes, useCauses } from './why.js'
 import { WorkloadRows } from './workloads.js'
 
-const SHOWN = 8 // problems, before more are asked for
-const LATEST = 12 // events
-const FEW = 15 // workloads that are shown here, too
+const MAX_PROBLEMS = 8 // until the list is expanded
+const MAX_EVENTS = 12 // in the sidebar
+const MAX_WORKLOADS = 15 // with more workloads, the overview omits their table
 const NO_NODE = html`<${Note}>The cluster has no nodes. Run <code>steer token create</code> to get a join command.<//>`
 const LEGEND = html`<i class="used"></i>used <i class="asked"></i>requested`
 
 export function Overview({ view, inside }) {
   const pods = view.list('pods').filter(inside)
   const running = pods.filter((pod) => !pod.ended).length
-  const ill = problems(view).filter(({ about }) => about.kind === 'Node' || inside(about))
+  const unhealthy = problems(view).filter(({ about }) => about.kind === 'Node' || inside(about))
   const all = nodes(view)
-  const runs = workloads(view).filter(inside)
-  const isRead = view.of.pods.state !== 'loading' && view.of.nodes.state !== 'loading'
+  const visibleWorkloads = workloads(view).filter(inside)
+  const isLoaded = view.of.pods.state !== 'loading' && view.of.nodes.state !== 'loading'
   const summary = [view.of.nodes.state !== 'refused' && plural(all.length, 'node'), plural(running, 'pod')]
     .filter(Boolean)
     .join(', ')
-  const causes = useCauses(ill.map(({ about, what }) => about.uid + what).join())
-  const hasCauses = causes?.findings?.length > 0 && (causes.state === 'wrong' || ill.length > 0)
-  if (!isRead) return html`<div class="scroll"><h1>Loading…</h1></div>`
+  const causes = useCauses(unhealthy.map(({ about, what }) => about.uid + what).join())
+  const hasCauses = causes?.findings?.length > 0 && (causes.state === 'wrong' || unhealthy.length > 0)
+  if (!isLoaded) return html`<div class="scroll"><h1>Loading…</h1></div>`
   return html`<div class="scroll overview">
     <h1>
       ${summary}
       ${
-        ill.length
-          ? html` <small class="ill">${plural(ill.length, 'object')} ${ill.length === 1 ? 'needs' : 'need'} attention</small>`
+        unhealthy.length
+          ? html` <small class="ill">${plural(unhealthy.length, 'object')} ${unhealthy.length === 1 ? 'needs' : 'need'} attention</small>`
           : running > 0 && !hasCauses && html` <small class="well">all healthy</small>`
       }
     </h1>
     <div class="columns">
       <div>
         ${hasCauses && html`<${Causes} causes=${causes} />`}
-        ${ill.length > 0 && html`<${Problems} found=${ill} />`}
+        ${unhealthy.length > 0 && html`<${Problems} items=${unhealthy} />`}
         ${
           all.length > 0
             ? html`<${Nodes} view=${view} all=${all} inside=${inside} />`
@@ -50,15 +50,15 @@ export function Overview({ view, inside }) {
         }
         ${
           all.length > 0 &&
-          !runs.length &&
+          !visibleWorkloads.length &&
           html`<${Section} title="Workloads">
           <${Note}>No workloads yet. To create one, run: <code>steer create deployment web --image IMAGE</code><//>
         <//>`
         }
         ${
-          runs.length > 0 &&
-          runs.length <= FEW &&
-          html`<${Section} title="Workloads"><div class="table"><${WorkloadRows} found=${runs} whole /></div><//>`
+          visibleWorkloads.length > 0 &&
+          visibleWorkloads.length <= MAX_WORKLOADS &&
+          html`<${Section} title="Workloads"><div class="table"><${WorkloadRows} items=${visibleWorkloads} whole /></div><//>`
         }
       </div>
       <${Latest} view=${view} inside=${inside} />
@@ -66,24 +66,24 @@ export function Overview({ view, inside }) {
   </div>`
 }
 
-function Problems({ found }) {
+function Problems({ items }) {
   const [more, setMore] = useState(false)
-  const shown = more ? found.slice(0, 200) : found.slice(0, SHOWN)
+  const visible = more ? items.slice(0, 200) : items.slice(0, MAX_PROBLEMS)
   return html`<${Section} title="Needs attention">
     <ul class="problems">
-      ${shown.map(
+      ${visible.map(
         ({ about, level, what, message, since }) => html`<li key=${`${about.kind}/${about.namespace}/${about.name}`}>
           <${Mark} level=${level} />
-          <span class="who"><span class="faint">${about.kind}</span> <${Name} one=${about} /></span>
+          <span class="who"><span class="faint">${about.kind}</span> <${Name} object=${about} /></span>
           <span class="what" title=${message}><strong>${what}</strong> ${message}</span>
           <${Age} since=${since} />
         </li>`,
       )}
     </ul>
     ${
-      found.length > SHOWN &&
+      items.length > MAX_PROBLEMS &&
       html`<button type="button" class="more" onClick=${() => setMore(!more)}>
-      ${more ? 'Show fewer' : `${found.length - SHOWN} more`}
+      ${more ? 'Show fewer' : `${items.length - MAX_PROBLEMS} more`}
     </button>`
     }
   <//>`
@@ -121,13 +121,13 @@ const Node = ({ node, inside, width, lit, onPoint, used }) =>
   useMemo(() => {
     const pods = node.pods.filter(inside)
     const { room, asked } = node
-    const gauge = (name, what, say) => {
-      const free = say(Math.max(0, room[what] - asked[what]))
-      const said = `${name}: ${free} of ${say(room[what])} free, ${say(asked[what])} requested${
-        used ? `, ${say(used[what])} used` : ''
+    const gauge = (name, resource, format) => {
+      const free = format(Math.max(0, room[resource] - asked[resource]))
+      const label = `${name}: ${free} of ${format(room[resource])} free, ${format(asked[resource])} requested${
+        used ? `, ${format(used[resource])} used` : ''
       }`
-      return html`<div class="gauge" role="img" aria-label=${said} title=${said}>
-        <${Bar} used=${used?.[what]} asked=${asked[what]} room=${room[what]} />
+      return html`<div class="gauge" role="img" aria-label=${label} title=${label}>
+        <${Bar} used=${used?.[resource]} asked=${asked[resource]} room=${room[resource]} />
         <span><strong>${free}</strong> free</span>
       </div>`
     }
@@ -143,28 +143,28 @@ const Node = ({ node, inside, width, lit, onPoint, used }) =>
   }, [node, store.namespace, width, lit, used?.cpu, used?.memory])
 
 function Latest({ view, inside }) {
-  const seen = new Set() // of each object the last one
-  const found = events(view)
+  const seen = new Set() // show only the latest event of each object
+  const latest = events(view)
     .filter(inside)
     .filter(({ about }) => !seen.has(about.uid) && seen.add(about.uid))
-    .slice(0, LATEST)
+    .slice(0, MAX_EVENTS)
   return html`<aside>
     <${Changes} />
     <${Section} title="Recent events">
       ${refusal(view, 'events')}
       <ol class="latest">
-        ${!found.length && view.of.events.state !== 'refused' && html`<${Note}>No events in the last hour.<//>`}
-        ${found.map(
+        ${!latest.length && view.of.events.state !== 'refused' && html`<${Note}>No events in the last hour.<//>`}
+        ${latest.map(
           (event) => html`<li key=${event.uid}>
             <${Age} since=${event.time} />
             <div>
-              <span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> <${Name} one=${event.about} plain />
+              <span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> <${Name} object=${event.about} plain />
               <p title=${event.message}>${event.message}</p>
             </div>
           </li>`,
         )}
       </ol>
-      ${found.length > 0 && html`<a class="more" href=${href(['events'])}>All events</a>`}
+      ${latest.length > 0 && html`<a class="more" href=${href(['events'])}>All events</a>`}
     <//>
   </aside>`
 }

@@ -1,24 +1,24 @@
-// Small things that several views are made of.
+// Small components and hooks that several views share.
 
 import { html, useEffect, useMemo, useRef, useState } from './vendor/htm-preact.js'
 import { fullTime, span } from './format.js'
 import { hrefOf } from './route.js'
 import { store } from './store.js'
 
-const SAID = { ok: 'healthy', new: 'in progress', warn: 'not ready', bad: 'failing', done: 'finished' }
+const LEVEL_LABELS = { ok: 'healthy', new: 'in progress', warn: 'not ready', bad: 'failing', done: 'finished' }
 
-// A mark that says how something is; to those who do not see it, in a word.
-export const Mark = ({ level }) => html`<i class="mark ${level}" role="img" aria-label=${SAID[level]}></i>`
+// A status indicator, with a label for screen readers.
+export const Mark = ({ level }) => html`<i class="mark ${level}" role="img" aria-label=${LEVEL_LABELS[level]}></i>`
 
-export const Name = ({ one, plain }) =>
-  html`<a class="name" href=${hrefOf(one)} title=${one.name}>
-    ${!plain && one.namespace && html`<span class="faint">${one.namespace}/</span>`}${one.name}
+export const Name = ({ object, plain }) =>
+  html`<a class="name" href=${hrefOf(object)} title=${object.name}>
+    ${!plain && object.namespace && html`<span class="faint">${object.namespace}/</span>`}${object.name}
   </a>`
 
 export const Age = ({ since, ago }) =>
   since ? html`<time title=${fullTime(since)}>${span(store.now() - since)}${ago && ' ago'}</time>` : ''
 
-// What is used, what is spoken for, and what is free.
+// A bar that shows used and requested (`asked`) resources against the capacity (`room`).
 export function Bar({ used, asked, room }) {
   const width = (part) => ({ width: `${room ? Math.min(100, (100 * part) / room) : 0}%` })
   return html`<span class="bar ${asked > room * 0.9 || used > room * 0.9 ? 'full' : ''}" aria-hidden="true">
@@ -33,7 +33,7 @@ export function useLoaded(load, inputs, delay = 0) {
   useEffect(() => {
     let isCurrent = true
     const finish = (outcome) => isCurrent && setResult({ request, ...outcome })
-    const due = setTimeout(
+    const timer = setTimeout(
       () =>
         load().then(
           (value) => finish({ value }),
@@ -43,7 +43,7 @@ export function useLoaded(load, inputs, delay = 0) {
     )
     return () => {
       isCurrent = false
-      clearTimeout(due)
+      clearTimeout(timer)
     }
   }, [request])
   return result.request === request ? result : {}
@@ -66,46 +66,46 @@ export function useWidth() {
   const ref = useRef()
   const [width, setWidth] = useState(0)
   useEffect(() => {
-    const seen = new ResizeObserver(([{ contentRect }]) => setWidth(Math.floor(contentRect.width)))
-    seen.observe(ref.current)
-    return () => seen.disconnect()
+    const observer = new ResizeObserver(([{ contentRect }]) => setWidth(Math.floor(contentRect.width)))
+    observer.observe(ref.current)
+    return () => observer.disconnect()
   }, [])
   return [ref, width]
 }
 
 const SIZE = 9
 const STEP = 12
-const DRAWN = ['ok', 'done', 'new', 'warn', 'bad']
+const DRAW_ORDER = ['ok', 'done', 'new', 'warn', 'bad']
 
-const square = (index, across) =>
-  `M${(index % across) * STEP + 0.5} ${Math.floor(index / across) * STEP + 0.5}h${SIZE}v${SIZE}h-${SIZE}z`
+const square = (index, perRow) =>
+  `M${(index % perRow) * STEP + 0.5} ${Math.floor(index / perRow) * STEP + 0.5}h${SIZE}v${SIZE}h-${SIZE}z`
 
-// Pods as squares, thousands if need be: one path for each way they can be. The pods of the workload `lit` stand out.
+// Pods as squares, with one SVG path per level so that thousands are fast. The pods of the workload `lit` are highlighted.
 export function Squares({ pods, width, lit, onPoint }) {
-  const across = Math.max(1, Math.floor((width + STEP - SIZE) / STEP))
+  const perRow = Math.max(1, Math.floor((width + STEP - SIZE) / STEP))
   const paths = { ok: '', done: '', new: '', warn: '', bad: '', lit: '' }
   pods.forEach((pod, index) => {
-    paths[pod.level] += square(index, across)
-    if (lit && pod.workload === lit) paths.lit += square(index, across)
+    paths[pod.level] += square(index, perRow)
+    if (lit && pod.workload === lit) paths.lit += square(index, perRow)
   })
-  const at = ({ offsetX, offsetY }) =>
-    offsetX % STEP <= SIZE + 1 ? pods[Math.floor(offsetY / STEP) * across + Math.floor(offsetX / STEP)] : null
-  const ill = pods.filter((pod) => pod.level === 'bad' || pod.level === 'warn').length
+  const podAt = ({ offsetX, offsetY }) =>
+    offsetX % STEP <= SIZE + 1 ? pods[Math.floor(offsetY / STEP) * perRow + Math.floor(offsetX / STEP)] : null
+  const unhealthy = pods.filter((pod) => pod.level === 'bad' || pod.level === 'warn').length
   return html`<svg
     class="squares"
-    width=${Math.min(across, pods.length) * STEP}
-    height=${Math.ceil(pods.length / across) * STEP}
+    width=${Math.min(perRow, pods.length) * STEP}
+    height=${Math.ceil(pods.length / perRow) * STEP}
     role="img"
-    aria-label=${`${pods.length} pods${ill ? `, ${ill} unhealthy` : ''}`}
-    onPointerMove=${(event) => onPoint?.(at(event), event)}
+    aria-label=${`${pods.length} pods${unhealthy ? `, ${unhealthy} unhealthy` : ''}`}
+    onPointerMove=${(event) => onPoint?.(podAt(event), event)}
     onPointerLeave=${() => onPoint?.(null)}
-    onClick=${(event) => at(event)?.name && (location.hash = hrefOf(at(event)))}
+    onClick=${(event) => podAt(event)?.name && (location.hash = hrefOf(podAt(event)))}
   >
-    ${[...DRAWN, 'lit'].map((level) => paths[level] && html`<path class=${level} d=${paths[level]} />`)}
+    ${[...DRAW_ORDER, 'lit'].map((level) => paths[level] && html`<path class=${level} d=${paths[level]} />`)}
   </svg>`
 }
 
-// A word beside the pointer about what it points at.
+// The tooltip of a pod's square.
 export const Tip = ({
   pod,
   x,
@@ -117,11 +117,11 @@ export const Tip = ({
 export const Section = ({ title, note, children }) =>
   html`<section><h2>${title}${note && html` <small>${note}</small>`}</h2>${children}</section>`
 
-// What is said instead of a table: that it is empty, or that it may not be seen.
+// A message in place of a table that is empty or forbidden.
 export const Note = ({ children }) => html`<p class="note">${children}</p>`
 
-// Why some kind of object cannot be shown; nothing, if it can.
+// A note that explains why one of the kinds cannot be listed, or undefined if all can.
 export function refusal(view, ...kinds) {
-  const found = kinds.map((kind) => view.of[kind]).find((one) => one.state === 'refused')
-  return found && html`<${Note}>${found.message}<//>`
+  const refused = kinds.map((kind) => view.of[kind]).find((collection) => collection.state === 'refused')
+  return refused && html`<${Note}>${refused.message}<//>`
 }

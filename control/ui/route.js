@@ -3,7 +3,7 @@
 import { discovery } from './discovery.js'
 import { store } from './store.js'
 
-const CLUSTER = '-' // stands for the namespace of what has none
+const CLUSTER = '-' // the namespace placeholder for cluster-scoped objects
 
 const pluralOf = (kind) =>
   kind
@@ -28,19 +28,19 @@ export function route() {
   return { parts: path.split('/').filter(Boolean).map(decodeURIComponent), asked }
 }
 
-// An address; the time and the namespace that are looked at go along.
-export function href(parts, asked = {}) {
-  const query = new URLSearchParams(asked)
+// Build a dashboard URL that keeps the selected time and namespace.
+export function href(parts, params = {}) {
+  const query = new URLSearchParams(params)
   if (store.namespace) query.set('namespace', store.namespace)
   if (store.past) query.set('at', new Date(store.past.time).toISOString())
   return `#/${parts.map(encodeURIComponent).join('/')}${query.size ? `?${query}` : ''}`
 }
 
-export const hrefOf = (one, asked) => href(['object', ...place(one), one.namespace || CLUSTER, one.name], asked)
+export const hrefOf = (object, params) => href(['object', ...place(object), object.namespace || CLUSTER, object.name], params)
 
-// Of an object as the server's sentences name it: "node/node-1", "pod/web" of a namespace, or "deployment.apps/web in shop".
-export function hrefOfText(text, here) {
-  const [named, namespace = here] = text.split(' in ')
+// The URL of an object in a server message: "node/node-1", "pod/web" or "deployment.apps/web in shop".
+export function hrefOfText(text, defaultNamespace) {
+  const [named, namespace = defaultNamespace] = text.split(' in ')
   const [word, name] = named.split('/')
   const [kind, ...group] = word.split('.')
   const known = served(kind, group.join('.'))

@@ -1,40 +1,40 @@
-// A long table: only the rows in sight are in the document, so ten thousand scroll like ten.
+// A virtualized table: only the visible rows are rendered, so it stays fast with ten thousand rows.
 
 import { html, useEffect, useRef, useState } from './vendor/htm-preact.js'
 
 const HEIGHT = 30 // px of a row, as page.css has it
-const SPARE = 12 // rows above and below those in sight
-const STEP = 6 * HEIGHT // px that are scrolled before other rows are made
+const OVERSCAN = 12 // rows above and below those in sight
+const STEP = 6 * HEIGHT // px of scrolling between renders
 
-// columns: [{ label, hint?, number?, sort? }]; cells(row): one for each. `kind` names the widths in page.css; `whole`: few
-// rows, which need no room of their own.
+// columns: [{ label, hint?, number?, sort? }]. cells(row) returns one cell per column. `kind` selects the column widths
+// in page.css. `whole` renders all rows, for short tables.
 export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }) {
   const box = useRef()
   const [top, setTop] = useState(0)
-  const [room, setRoom] = useState(1000)
+  const [viewportHeight, setViewportHeight] = useState(1000)
   const [sorted, setSorted] = useState(null)
   useEffect(() => {
-    const seen = new ResizeObserver(() => setRoom(box.current.clientHeight))
-    seen.observe(box.current)
-    return () => seen.disconnect()
+    const observer = new ResizeObserver(() => setViewportHeight(box.current.clientHeight))
+    observer.observe(box.current)
+    return () => observer.disconnect()
   }, [])
 
-  let shown = rows
+  let ordered = rows
   if (sorted && !nested) {
     const { by, down } = sorted
-    shown = [...rows].sort((a, b) => {
+    ordered = [...rows].sort((a, b) => {
       const [x, y] = [columns[by].sort(a), columns[by].sort(b)]
       return (typeof x === 'string' ? x.localeCompare(y, undefined, { numeric: true }) : x - y) * (down ? -1 : 1)
     })
   }
-  // Once in the direction that is of use, once the other way, then as it was.
+  // Clicks cycle through the default direction (descending for numbers), the reverse, and unsorted.
   const sortBy = (by) => {
     const first = rows.length > 0 && typeof columns[by].sort(rows[0]) === 'number'
     setSorted(sorted?.by !== by ? { by, down: first } : sorted.down === first ? { by, down: !first } : null)
   }
 
-  const first = whole ? 0 : Math.max(0, Math.min(Math.floor(top / HEIGHT), shown.length) - SPARE)
-  const last = whole ? shown.length : Math.min(shown.length, Math.ceil((top + STEP + room) / HEIGHT) + SPARE)
+  const first = whole ? 0 : Math.max(0, Math.min(Math.floor(top / HEIGHT), ordered.length) - OVERSCAN)
+  const last = whole ? ordered.length : Math.min(ordered.length, Math.ceil((top + STEP + viewportHeight) / HEIGHT) + OVERSCAN)
 
   const focus = (index) => {
     const element = box.current
@@ -48,11 +48,11 @@ export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }
   const onKeyDown = (event) => {
     const row = event.target.closest?.('[data-index]')
     if (!row || event.altKey || event.ctrlKey || event.metaKey) return
-    const page = Math.max(1, Math.floor(room / HEIGHT) - 2)
-    const step = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -shown.length, End: shown.length }[event.key]
+    const page = Math.max(1, Math.floor(viewportHeight / HEIGHT) - 2)
+    const step = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -ordered.length, End: ordered.length }[event.key]
     if (!step) return
     event.preventDefault()
-    focus(Math.max(0, Math.min(shown.length - 1, Number(row.dataset.index) + step)))
+    focus(Math.max(0, Math.min(ordered.length - 1, Number(row.dataset.index) + step)))
   }
 
   return html`<div
@@ -60,7 +60,7 @@ export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }
     ref=${box}
     role="table"
     aria-label=${label}
-    aria-rowcount=${shown.length + 1}
+    aria-rowcount=${ordered.length + 1}
     onScroll=${(event) => setTop(Math.floor(event.target.scrollTop / STEP) * STEP)}
     onKeyDown=${onKeyDown}
   >
@@ -82,8 +82,8 @@ export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }
         </span>`,
       )}
     </div>
-    <div role="rowgroup" style=${{ height: shown.length * HEIGHT, paddingTop: first * HEIGHT }}>
-      ${shown.slice(first, last).map(
+    <div role="rowgroup" style=${{ height: ordered.length * HEIGHT, paddingTop: first * HEIGHT }}>
+      ${ordered.slice(first, last).map(
         (row, offset) => html`<div
           class="row ${row.inner ? 'inner' : ''}"
           role="row"

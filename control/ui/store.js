@@ -19,28 +19,28 @@ const KINDS = {
   ingresses: ['/apis/networking.k8s.io/v1', 'ingresses', digests.ingress],
 }
 const CLUSTER_SCOPED = new Set(['namespaces', 'nodes'])
-const DRAWN_MS = 200 // changes within it are shown together
-const HIDDEN_MS = 5000 // the same while nobody looks
+const REDRAW_MS = 200 // changes within it are shown together
+const HIDDEN_MS = 5000 // the redraw delay while the tab is hidden
 const LONGEST_WAIT_MS = 15000 // between attempts
-const REFUSED_MS = 60000 // before it is tried again whether something may be seen now
+const REFUSED_MS = 60000 // between attempts to list a forbidden or missing kind
 const EXPIRED = 410
 
 const listeners = new Set()
-let due = 0
+let redrawTimer = 0
 
 export function subscribe(listener) {
   listeners.add(listener)
   return () => listeners.delete(listener)
 }
 
-// Something is to be rendered again.
+// Schedule a redraw.
 export function changed() {
-  due ||= setTimeout(
+  redrawTimer ||= setTimeout(
     () => {
-      due = 0
+      redrawTimer = 0
       for (const listener of listeners) listener()
     },
-    document.hidden ? HIDDEN_MS : DRAWN_MS,
+    document.hidden ? HIDDEN_MS : REDRAW_MS,
   )
 }
 
@@ -52,7 +52,7 @@ class Collection {
   version = 0
   state = 'loading'
   message = ''
-  limited = false // to one namespace: not all may be read
+  limited = false // limited to one namespace, because the user cannot list all namespaces
 
   constructor(kind) {
     this.kind = kind
@@ -102,7 +102,7 @@ class Collection {
     for (;;) {
       try {
         if (!listed) await this.load()
-        // What was never followed is asked for again: that tells why.
+        // If the watch did not open, list again: unlike a WebSocket, that request reports the reason.
         listed = await this.watch()
         if (listed) wait = 500
       } catch (error) {
@@ -113,42 +113,42 @@ class Collection {
         if (isRefused) wait = REFUSED_MS
       }
       await new Promise((done) => {
-        this.again = done // at once
+        this.again = done // ends the wait early
         setTimeout(done, wait)
       })
       wait = Math.min(wait * 1.5, LONGEST_WAIT_MS)
     }
   }
 
-  // Look at another namespace, where not all may be read.
+  // Switch a limited collection to the selected namespace.
   move() {
     if (!this.limited) return
     this.items.clear()
     this.version += 1
     this.moved = true
-    this.wire?.close()
+    this.connection?.close()
     this.again?.()
   }
 
-  // Follow until the connection ends; answers whether it can be resumed.
+  // Watch until the connection ends. Resolves to whether the watch can be resumed.
   watch() {
     this.moved = false
     return new Promise((done) => {
-      let begun = false
-      const asked = new URLSearchParams({ watch: 1, allowWatchBookmarks: 1, resourceVersion: this.revision })
-      const wire = socket(`${this.path(this.limited && scope())}&${asked}`, 'watch')
+      let opened = false
+      const query = new URLSearchParams({ watch: 1, allowWatchBookmarks: 1, resourceVersion: this.revision })
+      const connection = socket(`${this.path(this.limited && scope())}&${query}`, 'watch')
       let code = 0
-      this.wire = wire
-      wire.onopen = () => {
-        begun = true
+      this.connection = connection
+      connection.onopen = () => {
+        opened = true
         this.become('live')
       }
-      wire.onmessage = ({ data }) => {
+      connection.onmessage = ({ data }) => {
         code = this.take(JSON.parse(data)) || code
       }
-      wire.onclose = () => {
-        setTimeout(() => this.wire === wire && this.state === 'live' && this.become('lost', 'Cannot reach the cluster.'), 1500)
-        done(begun && code !== EXPIRED && !this.moved)
+      connection.onclose = () => {
+        setTimeout(() => this.connection === connection && this.state === 'live' && this.become('lost', 'Cannot reach the cluster.'), 1500)
+        done(opened && code !== EXPIRED && !this.moved)
       }
     })
   }
@@ -156,11 +156,11 @@ class Collection {
 
 const key = ({ metadata }) => `${metadata.namespace || ''}/${metadata.name}`
 
-// Objects of all kinds at one time, and what was made of them, kept until one of its kinds changes.
+// The objects of all kinds at one time. Derived values are cached until one of their kinds changes.
 class View {
   constructor() {
     this.of = Object.fromEntries(Object.keys(KINDS).map((kind) => [kind, new Collection(kind)]))
-    this.made = new Map()
+    this.cache = new Map()
   }
 
   list(kind) {
@@ -169,9 +169,9 @@ class View {
 
   derive(name, kinds, make) {
     const stamp = kinds.map((kind) => this.of[kind].version).join()
-    let kept = this.made.get(name)
-    if (kept?.stamp !== stamp) this.made.set(name, (kept = { stamp, value: make(this) }))
-    return kept.value
+    let cached = this.cache.get(name)
+    if (cached?.stamp !== stamp) this.cache.set(name, (cached = { stamp, value: make(this) }))
+    return cached.value
   }
 }
 
@@ -181,9 +181,9 @@ let skew = 0 // ms that the cluster's clock is ahead
 export const store = {
   live,
   view: live, // what is shown: `live`, or the past
-  namespace: '', // that is looked at; empty: all
+  namespace: '', // the selected namespace; empty: all
   signedIn: true,
-  past: null, // { time, loading, message }: when it is, if it is not now
+  past: null, // { time, loading, message } while a past time is selected
   oldest: null, // ms since 1970: how far back one can look; 0: not at all; null: not known yet
   now: () => (store.past ? store.past.time : Date.now() + skew),
   present: () => Date.now() + skew,
@@ -199,7 +199,7 @@ function signedOut() {
 
 export function begin() {
   for (const collection of Object.values(live.of)) collection.follow()
-  const look = async () => {
+  const syncClock = async () => {
     try {
       const { time, oldestTime } = await call('moment')
       if (time) skew = Date.parse(time) - Date.now()
@@ -209,8 +209,8 @@ export function begin() {
       store.oldest ??= 0 // an external store keeps no history
     }
   }
-  look()
-  setInterval(look, 60000)
+  syncClock()
+  setInterval(syncClock, 60000)
 }
 
 export function lookAt(namespace) {
@@ -222,11 +222,11 @@ export function lookAt(namespace) {
 
 export const revisionQuery = (revision) => `?resourceVersion=${revision}&resourceVersionMatch=Exact`
 
-let asked = 0
+let latestRequest = 0
 
-// Show everything as it was at a time (ms since 1970); null: as it is.
+// Show the cluster as of `time` (ms since 1970), or live if it is null.
 export async function travel(time) {
-  const turn = (asked += 1)
+  const request = (latestRequest += 1)
   if (time === null) {
     Object.assign(store, { past: null, view: live })
     changed()
@@ -234,8 +234,8 @@ export async function travel(time) {
   }
   store.past = { ...store.past, time, loading: true, message: '' }
   changed()
-  await sleep(120) // the slider moves on
-  if (turn !== asked) return
+  await sleep(120) // debounce the slider
+  if (request !== latestRequest) return
   const view = new View()
   let message = ''
   let revision = 0
@@ -256,7 +256,7 @@ export async function travel(time) {
   } catch (error) {
     message = error.message
   }
-  if (turn !== asked) return
+  if (request !== latestRequest) return
   if (!message) store.view = view
   store.past = { time, revision, loading: false, message }
   changed()

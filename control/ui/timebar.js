@@ -1,4 +1,4 @@
-// The slider for time: everything above it is shown as it was then. Behind it, how many events there were.
+// The time slider, which shows the cluster at an earlier time. Its background is a histogram of events.
 
 import { html, useEffect } from './vendor/htm-preact.js'
 import { events } from './cluster.js'
@@ -20,23 +20,23 @@ export function TimeBar() {
       <span class="faint">${oldest === 0 && 'This cluster keeps no history, so only the current state can be shown.'}</span>
     </footer>`
   const now = store.present()
-  const reach = Math.max(60, Math.floor((now - oldest) / 1000 / STEP_S) * STEP_S)
+  const rangeSeconds = Math.max(60, Math.floor((now - oldest) / 1000 / STEP_S) * STEP_S)
   const ago = past ? Math.round((now - past.time) / 1000) : 0
   const bins = Array.from({ length: BINS }, () => [0, 0])
   for (const { time, level } of events(store.live)) {
-    const bin = bins[Math.floor(BINS * (1 - (now - time) / 1000 / reach))]
+    const bin = bins[Math.floor(BINS * (1 - (now - time) / 1000 / rangeSeconds))]
     if (bin) bin[level === 'warn' ? 1 : 0] += 1
   }
-  const most = Math.max(4, ...bins.map(([calm, warnings]) => calm + warnings))
-  const high = (count) => 20 * Math.sqrt(count / most) // so that single events show beside a burst
-  const bars = (which) =>
+  const peak = Math.max(4, ...bins.map(([normal, warnings]) => normal + warnings))
+  const barHeight = (count) => 20 * Math.sqrt(count / peak) // so that single events show beside a burst
+  const bars = (forWarnings) =>
     bins
-      .map(([calm, warnings], index) => {
-        const [from, to] = which ? [0, high(warnings)] : [high(warnings), high(calm + warnings)]
+      .map(([normal, warnings], index) => {
+        const [from, to] = forWarnings ? [0, barHeight(warnings)] : [barHeight(warnings), barHeight(normal + warnings)]
         return to > from ? `M${index + 0.15} ${20 - from}V${20 - to}h.7V${20 - from}z` : ''
       })
       .join('')
-  const said = past ? `${span(now - past.time)} ago, ${clockTime(past.time)}` : 'now'
+  const label = past ? `${span(now - past.time)} ago, ${clockTime(past.time)}` : 'now'
   return html`<footer class="timebar ${past ? 'past' : ''}">
     <output>
       ${past
@@ -52,8 +52,8 @@ export function TimeBar() {
       <input
         type="range"
         aria-label="Point in time"
-        aria-valuetext=${said}
-        min=${-reach}
+        aria-valuetext=${label}
+        min=${-rangeSeconds}
         max="0"
         step=${STEP_S}
         value=${-ago}

@@ -7,7 +7,7 @@ import { Age, Mark, Name, Note, Squares, refusal } from './parts.js'
 import { Rows } from './rows.js'
 import { total } from './usage.js'
 
-const FEW = 20 // pods that are drawn in a row
+const MAX_SQUARES = 20 // pods that are drawn in a row
 
 const opened = new Set() // stays while the page is open
 
@@ -20,13 +20,13 @@ export function readiness({ kind, ready, desired, schedule, pods, suspended }) {
 const image = (text) =>
   text
     .split(', ')
-    .map((one) => one.replace(/^.*\//, '').replace(/@sha256:(.{8}).*/, '@$1'))
+    .map((name) => name.replace(/^.*\//, '').replace(/@sha256:(.{8}).*/, '@$1'))
     .join(', ')
 
 const podCells = (pod, qualified) => {
   const used = total([pod])
   return [
-    html`<${Mark} level=${pod.level} /><${Name} one=${pod} plain=${!qualified} />`,
+    html`<${Mark} level=${pod.level} /><${Name} object=${pod} plain=${!qualified} />`,
     html`<span class=${pod.level}>${pod.word}</span>`,
     html`${pod.readyContainers}/${pod.containers}`,
     used ? cores(used.cpu) : '',
@@ -48,63 +48,63 @@ const COLUMNS = [
   { label: 'Age', number: true },
 ]
 
-// Workloads; the pods of those that were opened stand below them.
-export function WorkloadRows({ found, whole }) {
+// A table of workloads. An expanded workload is followed by its pods.
+export function WorkloadRows({ items, whole }) {
   const [, redraw] = useState(0)
-  const rows = found.flatMap((one) => (opened.has(one.key) ? [one, ...one.pods.map((pod) => ({ ...pod, inner: true }))] : [one]))
+  const rows = items.flatMap((workload) => (opened.has(workload.key) ? [workload, ...workload.pods.map((pod) => ({ ...pod, inner: true }))] : [workload]))
   const toggle = (key) => {
     if (!opened.delete(key)) opened.add(key)
     redraw((count) => count + 1)
   }
-  const cells = (one) => {
-    if (one.inner) return podCells(one)
-    const used = total(one.pods)
-    const restarts = one.pods.reduce((sum, pod) => sum + pod.restarts, 0)
+  const cells = (row) => {
+    if (row.inner) return podCells(row)
+    const used = total(row.pods)
+    const restarts = row.pods.reduce((sum, pod) => sum + pod.restarts, 0)
     return [
       html`<button
         type="button"
         class="open"
-        aria-expanded=${opened.has(one.key)}
-        aria-label=${`Pods of ${one.name}`}
-        disabled=${one.alone || !one.pods.length}
-        onClick=${() => toggle(one.key)}
+        aria-expanded=${opened.has(row.key)}
+        aria-label=${`Pods of ${row.name}`}
+        disabled=${row.alone || !row.pods.length}
+        onClick=${() => toggle(row.key)}
       ></button
-        ><${Mark} level=${one.level} /><${Name} one=${one} /><span class="kind">${one.kind}</span>`,
-      one.pods.length > FEW
-        ? html`<span class="faint">${plural(one.pods.length, 'pod')}</span>`
-        : html`<${Squares} pods=${one.pods} width=${FEW * 12} />`,
-      readiness(one),
+        ><${Mark} level=${row.level} /><${Name} object=${row} /><span class="kind">${row.kind}</span>`,
+      row.pods.length > MAX_SQUARES
+        ? html`<span class="faint">${plural(row.pods.length, 'pod')}</span>`
+        : html`<${Squares} pods=${row.pods} width=${MAX_SQUARES * 12} />`,
+      readiness(row),
       used ? cores(used.cpu) : '',
       used ? bytes(used.memory) : '',
       restarts || '',
-      html`<span class="faint" title=${one.image}>${image(one.image)}</span>`,
-      html`<${Age} since=${one.created} />`,
+      html`<span class="faint" title=${row.image}>${image(row.image)}</span>`,
+      html`<${Age} since=${row.created} />`,
     ]
   }
   return html`<${Rows}
     kind="workloads" label="Workloads" rows=${rows} columns=${COLUMNS} cells=${cells}
-    keyOf=${(one) => one.uid + (one.inner ? 'inner' : one.key)}
+    keyOf=${(row) => row.uid + (row.inner ? 'inner' : row.key)}
     nested whole=${whole}
   />`
 }
 
 export function Workloads({ view, inside }) {
-  const [onlyIll, setOnlyIll] = useState(false)
+  const [onlyUnhealthy, setOnlyUnhealthy] = useState(false)
   const all = workloads(view).filter(inside)
-  const ill = all.filter((one) => one.level === 'bad' || one.level === 'warn')
-  const shown = onlyIll ? ill : all
+  const unhealthy = all.filter((workload) => workload.level === 'bad' || workload.level === 'warn')
+  const visible = onlyUnhealthy ? unhealthy : all
   return html`<div class="fill">
     <div class="title">
       <h1>Workloads <small>${all.length}</small></h1>
       <label>
-        <input type="checkbox" checked=${onlyIll} onChange=${() => setOnlyIll(!onlyIll)} /> Unhealthy only (${ill.length})
+        <input type="checkbox" checked=${onlyUnhealthy} onChange=${() => setOnlyUnhealthy(!onlyUnhealthy)} /> Unhealthy only (${unhealthy.length})
       </label>
     </div>
     ${refusal(view, 'pods', 'deployments')}
     ${
-      shown.length
-        ? html`<${WorkloadRows} found=${shown} />`
-        : html`<${Note}>${onlyIll ? 'All workloads are healthy.' : 'No workloads found.'}<//>`
+      visible.length
+        ? html`<${WorkloadRows} items=${visible} />`
+        : html`<${Note}>${onlyUnhealthy ? 'All workloads are healthy.' : 'No workloads found.'}<//>`
     }
   </div>`
 }

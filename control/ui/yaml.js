@@ -1,40 +1,40 @@
-// JSON as the YAML that people write: text that YAML might take for something else is quoted, lines stay lines.
+// Formats JSON as YAML. Ambiguous strings are quoted, and multi-line strings become literal blocks.
 
 const PLAIN = /^[A-Za-z/_][^\x00-\x1f\x7f-\x9f"'#{}[\],&*!|>%@`\u2028\u2029\ufeff]*$/
-const MEANT = /^(true|false|yes|no|on|off|y|n|null|~)$/i
+const KEYWORDS = /^(true|false|yes|no|on|off|y|n|null|~)$/i
 const LITERAL = /^[^\s\x00-\x1f][^\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\ufeff]*\n/
 
-const isPlain = (text) => PLAIN.test(text) && !MEANT.test(text) && !/: |:$| $/.test(text)
+const isPlain = (text) => PLAIN.test(text) && !KEYWORDS.test(text) && !/: |:$| $/.test(text)
 
-// What stands behind a key or a dash, and the lines below that belong to it.
-function value(one, inner) {
-  if (one === null || typeof one !== 'object') {
-    if (typeof one !== 'string' || isPlain(one)) return [String(one), []]
-    if (!LITERAL.test(one) || /[^\S\n](\n|$)/.test(one)) return [JSON.stringify(one), []]
-    const chomp = !one.endsWith('\n') ? '-' : one.endsWith('\n\n') ? '+' : ''
-    const text = one.replace(/\n$/, '').split('\n')
+// Returns the text after a key or a dash, and the lines below it (null for a non-empty mapping or list).
+function formatValue(value, inner) {
+  if (value === null || typeof value !== 'object') {
+    if (typeof value !== 'string' || isPlain(value)) return [String(value), []]
+    if (!LITERAL.test(value) || /[^\S\n](\n|$)/.test(value)) return [JSON.stringify(value), []]
+    const chomp = !value.endsWith('\n') ? '-' : value.endsWith('\n\n') ? '+' : ''
+    const text = value.replace(/\n$/, '').split('\n')
     return [`|${chomp}`, text.map((line) => [line && inner, null, line])]
   }
-  if (!Object.keys(one).length) return [Array.isArray(one) ? '[]' : '{}', []]
+  if (!Object.keys(value).length) return [Array.isArray(value) ? '[]' : '{}', []]
   return ['', null]
 }
 
 // Lines of [before, key, after].
 export function lines(object, indent = '') {
-  return Object.entries(object).flatMap(([name, one]) => {
+  return Object.entries(object).flatMap(([name, value]) => {
     const inner = `${indent}  `
-    const [said, below] = value(one, inner)
+    const [inline, below] = formatValue(value, inner)
     const key = isPlain(name) ? name : JSON.stringify(name)
-    return [[indent, key, said ? `: ${said}` : ':'], ...(below || (Array.isArray(one) ? items(one, indent) : lines(one, inner)))]
+    return [[indent, key, inline ? `: ${inline}` : ':'], ...(below || (Array.isArray(value) ? items(value, indent) : lines(value, inner)))]
   })
 }
 
 function items(list, indent) {
-  return list.flatMap((one) => {
+  return list.flatMap((value) => {
     const inner = `${indent}  `
-    const [said, below] = value(one, inner)
-    if (below) return [[`${indent}- `, null, said], ...below]
-    const [[before, ...first], ...rest] = Array.isArray(one) ? items(one, inner) : lines(one, inner)
+    const [inline, below] = formatValue(value, inner)
+    if (below) return [[`${indent}- `, null, inline], ...below]
+    const [[before, ...first], ...rest] = Array.isArray(value) ? items(value, inner) : lines(value, inner)
     return [[`${indent}- ${before.slice(inner.length)}`, ...first], ...rest]
   })
 }

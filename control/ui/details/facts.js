@@ -19,7 +19,7 @@ export const Facts = ({ facts }) =>
   </dl>`
 
 export const link = (kind, name, namespace = '', apiVersion = undefined) =>
-  name && html`<${Name} one=${{ kind, name, namespace, apiVersion }} plain />`
+  name && html`<${Name} object=${{ kind, name, namespace, apiVersion }} plain />`
 
 // The kind, followed by a link.
 export const reference = (kind, name, ...place) =>
