@@ -43,9 +43,9 @@ class Ipam:
             pod_uid: the pod's metadata.uid.
             used: address by pod uid, of every pod that holds one; addresses outside the range do no harm.
         """
-        held = used.get(pod_uid)
-        if held and ipaddress.IPv4Address(held) in self.network:
-            return Allocation(held)
+        current = used.get(pod_uid)
+        if current and ipaddress.IPv4Address(current) in self.network:
+            return Allocation(current)
         taken = {int(ipaddress.IPv4Address(address)) for address in used.values() if address}
         start = int.from_bytes(hashlib.sha256(pod_uid.encode()).digest()[:8], "big") % self.capacity
         for step in range(self.capacity):
@@ -56,5 +56,5 @@ class Ipam:
 
 
 def gateway(cidr: str) -> str:
-    """The bridge's own address in a node's range: the first host address."""
+    """Return the bridge's own address in a node's range: the first host address."""
     return str(ipaddress.IPv4Network(cidr).network_address + 1)

@@ -366,8 +366,8 @@ class PodNetwork:
                     metrics.SYNC_SECONDS.observe(self._clock.monotonic() - began)
                 await self._proxy.commit(self._running.rules_thread)
                 await self._forget(change)
-            if self._policies.doubtful:
-                self._policies.doubtful = False
+            if self._policies.needs_review:
+                self._policies.needs_review = False
                 self._running.review_soon(self._policies)
             await self._update_routes()
             self._update_firewall()

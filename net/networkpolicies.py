@@ -1,9 +1,9 @@
-"""From NetworkPolicies to the rules that enforce them: pure and incremental.
+"""Compiles NetworkPolicies to nftables rules. Pure and incremental.
 
-A policy is a chain for each of its directions, with the connections that it allows. A pod of this node that policies select has a
-chain that tries theirs one after the other and drops what is left; the maps `ingress` and `egress` lead to it by the
-pod's address. The pods that a rule names are a set of addresses, shared by all rules that name them alike. So a pod
-that comes or goes, wherever it runs, is a few elements.
+Each direction of a policy is a chain that accepts the allowed connections. Each selected pod of this node has a chain
+that jumps to its policies' chains and drops the rest. The maps `ingress` and `egress` find that chain by the pod's
+address. The pods that a selector matches form a set of addresses, shared by all rules with that selector. So adding or
+removing a pod anywhere in the cluster changes only a few elements.
 
     map ingress          10.244.1.5 : goto ingress-default/web-…
     chain ingress-default/web-…
@@ -57,24 +57,24 @@ class NetworkPolicies:
     """The desired rules. Each method returns the new ones, by owner."""
 
     def __init__(self) -> None:
-        self.doubtful = False  # whether open connections may have become forbidden since the last check
+        self.needs_review = False  # whether open connections may have become forbidden since the last check
         self._view = PolicyView()
         self._policies: dict[str, ParsedNetworkPolicy] = {}
         self._sets: dict[str, str] = {}  # definitions, by name
-        self._groups: dict[Group, str] = {}  # the set of each
-        self._named: dict[NamedPort, str] = {}  # likewise
+        self._group_sets: dict[Group, str] = {}  # set names
+        self._port_sets: dict[NamedPort, str] = {}  # set names
         self._addresses: dict[str, str] = {}  # of the pods here, by uid
         self._parties: dict[str, Party] = {}  # all pods that are known, by key
         self._proxies: dict[Element, str] = {}  # the addresses of the nodes' proxies in the sets
-        self._local: set[str] = set()  # keys of those that are here
+        self._local: set[str] = set()  # keys of the pods on this node
 
     def attach(self, uid: str, address: str) -> dict[str, Rules]:
-        """A pod gets its address on this node."""
+        """Record the address of a pod on this node."""
         self._addresses[uid] = address
         return self._rules_for(key for key, pod in self._view.pods.items() if pod.uid == uid)
 
     def detach(self, uid: str) -> dict[str, Rules]:
-        """A pod has left the network."""
+        """Forget the address of a pod on this node."""
         if self._addresses.pop(uid, None) is None:
             return {}
         return self._rules_for(key for key, pod in self._view.pods.items() if pod.uid == uid)
@@ -92,21 +92,23 @@ class NetworkPolicies:
             if _labels(before.namespaces, name) != _labels(view.namespaces, name)
         }
         known = {key: self._parties[key] for key in pods if key in self._parties}
-        changes = self._read(policies)
+        changes = self._update_policies(policies)
         changes |= self._rules_for({*self._parties, *view.pods, *view.peers} if policies or labelled else pods)
         relabelled = any(party.namespace in labelled for party in self._parties.values()) if labelled else False
-        differs = bool(policies) or relabelled or any(self._parties.get(key) != was for key, was in known.items())
+        differs = (
+            bool(policies) or relabelled or any(self._parties.get(key) != old_party for key, old_party in known.items())
+        )
         if policies or labelled or before.pod_cidrs != view.pod_cidrs:
             elements = self._proxy_elements()
             if elements != self._proxies:
                 differs |= not elements.keys() >= self._proxies.keys()
                 self._proxies = elements
                 changes["proxies"] = Rules(elements=elements)
-        self.doubtful |= differs and bool(self._policies)  # a check reads every connection of the host
+        self.needs_review |= differs and bool(self._policies)  # a check reads every connection of the host
         return changes
 
     def snapshot(self) -> PolicySnapshot:
-        """A snapshot from which another thread can work out which connections are forbidden now."""
+        """Return a snapshot from which another thread can work out which connections are forbidden now."""
         by_address = {party.address: party for party in self._parties.values()}
         labels = {name: namespace.metadata.labels for name, namespace in self._view.namespaces.items()}
         proxies = frozenset(map(ingressproxy.address, self._view.pod_cidrs))
@@ -114,34 +116,38 @@ class NetworkPolicies:
 
     # --- derived state ---
 
-    def _read(self, keys: Collection[str]) -> dict[str, Rules]:
+    def _update_policies(self, keys: Collection[str]) -> dict[str, Rules]:
         """Apply changed policies: their rules, and the sets that these need."""
         changes: dict[str, Rules] = {}
         for key in keys:
             policy = self._view.policies.get(key)
             try:
-                meaning = read(policy) if policy is not None else None
+                parsed = read(policy) if policy is not None else None
             except ValueError:
                 log.exception("NetworkPolicy %s is invalid, keeping its previous rules", key)
                 continue
-            if meaning is None:
+            if parsed is None:
                 self._policies.pop(key, None)
             else:
-                self._policies[key] = meaning
-            changes[f"policy {key}"] = policy_rules(meaning) if meaning is not None else NO_RULES
+                self._policies[key] = parsed
+            changes[f"policy {key}"] = policy_rules(parsed) if parsed is not None else NO_RULES
         if keys:
             sets = {group_set(group): ADDRESSES for policy in self._policies.values() for group in policy.groups}
             sets |= {port_set(*port): PORTS for policy in self._policies.values() for port in named_ports(policy)}
             for name in sets.keys() ^ self._sets.keys():
                 changes[f"set {name}"] = Rules(sets={name: sets[name]}) if name in sets else NO_RULES
             self._sets = sets
-            self._groups = {group: group_set(group) for policy in self._policies.values() for group in policy.groups}
-            self._named = {port: port_set(*port) for policy in self._policies.values() for port in named_ports(policy)}
+            self._group_sets = {
+                group: group_set(group) for policy in self._policies.values() for group in policy.groups
+            }
+            self._port_sets = {
+                port: port_set(*port) for policy in self._policies.values() for port in named_ports(policy)
+            }
         return changes
 
     def _proxy_elements(self) -> dict[Element, str]:
         labels = {name: namespace.metadata.labels for name, namespace in self._view.namespaces.items()}
-        sets = [name for group, name in self._groups.items() if ingressproxy.is_member(group, labels)]
+        sets = [name for group, name in self._group_sets.items() if ingressproxy.is_member(group, labels)]
         addresses = list(map(ingressproxy.address, self._view.pod_cidrs)) if sets else []
         return {(name, address): "" for name in sets for address in addresses}
 
@@ -158,7 +164,7 @@ class NetworkPolicies:
         return changes
 
     def _party(self, key: str) -> Party | None:
-        """A pod as it is on the network; a local pod has the address that it was attached with."""
+        """Return a pod's network identity. A local pod has the address that it was attached with."""
         pod, peer = self._view.pods.get(key), self._view.peers.get(key)
         self._local.discard(key)
         if pod is not None:
@@ -174,23 +180,25 @@ class NetworkPolicies:
         return Party(peer.address, key, peer.namespace, peer.metadata.labels, _by_name(peer.ports))
 
     def _pod_rules(self, party: Party) -> Rules:
-        """The sets that a pod is in and, if it is here, the chains that enforce its policies."""
+        """Return a pod's set elements and, for a local pod, the chains that enforce its policies."""
         chains: dict[str, tuple[Rule, ...]] = {}
         elements: dict[Element, str] = {}
-        for group, name in self._groups.items():
+        for group, name in self._group_sets.items():
             if group.holds(party.namespace, party.labels, self._labels_of):
                 elements[name, party.address] = ""
-        for port, name in self._named.items():
+        for port, name in self._port_sets.items():
             for number in party.ports.get(port, ()):
                 elements[name, f"{party.address} . {number}"] = ""
         if party.pod in self._local:
             selecting = [
-                one
-                for one in self._policies.values()
-                if one.subjects.holds(party.namespace, party.labels, self._labels_of)
+                policy
+                for policy in self._policies.values()
+                if policy.subjects.holds(party.namespace, party.labels, self._labels_of)
             ]
             for direction in DIRECTIONS:
-                jumps = tuple(f"jump {policy_chain(one, direction)}" for one in selecting if direction in one.rules)
+                jumps = tuple(
+                    f"jump {policy_chain(policy, direction)}" for policy in selecting if direction in policy.rules
+                )
                 if jumps:
                     chain = unique_name(direction.lower(), party.pod)
                     chains[chain] = (*jumps, "drop")
@@ -212,7 +220,7 @@ class PolicySnapshot:
     proxies: frozenset[str] = frozenset()  # their addresses
 
     def forbidden(self, flows: Iterable[Entry]) -> list[Entry]:
-        """The open connections that would no longer be allowed."""
+        """Return the open connections that would no longer be allowed."""
         return [flow for flow in flows if not self._allows(flow)]
 
     def _allows(self, flow: Entry) -> bool:
@@ -243,7 +251,7 @@ class PolicySnapshot:
 
 
 def policy_rules(policy: ParsedNetworkPolicy) -> Rules:
-    """The chains that accept what a policy allows, by direction."""
+    """Return the chains that accept what a policy allows, by direction."""
     return Rules(
         {
             policy_chain(policy, direction): tuple(
@@ -262,17 +270,17 @@ def policy_chain(policy: ParsedNetworkPolicy, direction: str) -> str:
 
 
 def group_set(group: Group) -> str:
-    """The set with the addresses of some pods."""
+    """Return the name of the set that holds a pod group's addresses."""
     return unique_name("pods", group.namespace or group.namespaces, group.pods)
 
 
 def port_set(protocol: str, name: str) -> str:
-    """The set with the pods' ports of one name."""
+    """Return the name of the set that resolves a named port to addresses and port numbers."""
     return unique_name("ports", protocol, name)
 
 
 def named_ports(policy: ParsedNetworkPolicy) -> set[NamedPort]:
-    """The ports that a policy calls by their names."""
+    """Return the named ports that a policy refers to."""
     ports = (port for rules in policy.rules.values() for rule in rules for port in rule.ports or ())
     return {(port.protocol, port.name) for port in ports if port.name}
 
@@ -288,11 +296,13 @@ def _peers(peers: Iterable[Group | Block] | None, end: str) -> Iterator[str]:
             continue
         cidr = ipaddress.ip_network(peer.cidr)
         excepted = [
-            one for text in peer.excepted if isinstance(one := ipaddress.ip_network(text), ipaddress.IPv4Network)
+            network
+            for text in peer.excepted
+            if isinstance(network := ipaddress.ip_network(text), ipaddress.IPv4Network)
         ]
         if isinstance(cidr, ipaddress.IPv4Network) and cidr not in excepted:
             inside = f"ip {end} {cidr}" if cidr.prefixlen else ""
-            outside = ", ".join(str(one) for one in ipaddress.collapse_addresses(excepted))
+            outside = ", ".join(str(network) for network in ipaddress.collapse_addresses(excepted))
             yield " ".join(filter(None, (inside, f"ip {end} != {{ {outside} }}" if outside else "")))
 
 
@@ -311,34 +321,34 @@ def _ports(ports: Iterable[Ports] | None) -> Iterator[str]:
         else:
             numbers.setdefault(protocol, []).append((port.first, port.last))
     for protocol, ranges in numbers.items():
-        joined = ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in _joined(ranges))
+        joined = ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in _merge_ranges(ranges))
         yield f"meta l4proto {protocol}" + (f" th dport {{ {joined} }}" if joined != f"0-{LAST_PORT}" else "")
 
 
-def _joined(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    """The same numbers as disjoint ranges: what a set of nftables takes."""
-    found: list[tuple[int, int]] = []
+def _merge_ranges(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Merge overlapping and adjacent ranges, because an nftables set needs disjoint ones."""
+    merged: list[tuple[int, int]] = []
     for first, last in sorted(ranges):
-        if found and first <= found[-1][1] + 1:
-            found[-1] = found[-1][0], max(last, found[-1][1])
+        if merged and first <= merged[-1][1] + 1:
+            merged[-1] = merged[-1][0], max(last, merged[-1][1])
         else:
-            found.append((first, last))
-    return found
+            merged.append((first, last))
+    return merged
 
 
 def _by_name(ports: Iterable[ContainerPort]) -> dict[NamedPort, set[int]]:
-    found: dict[NamedPort, set[int]] = {}
+    numbers: dict[NamedPort, set[int]] = {}
     for port in ports:
         if port.name:
-            found.setdefault((port.protocol, port.name), set()).add(port.container_port)
-    return found
+            numbers.setdefault((port.protocol, port.name), set()).add(port.container_port)
+    return numbers
 
 
 def _labels(namespaces: Mapping[str, Namespace], name: str) -> Mapping[str, str]:
-    found = namespaces.get(name)
-    return found.metadata.labels if found is not None else {}
+    namespace = namespaces.get(name)
+    return namespace.metadata.labels if namespace is not None else {}
 
 
 def _changed(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
-    """The keys of the objects that were added, removed or replaced."""
+    """Return the keys of the objects that were added, removed or replaced."""
     return {key for key in before.keys() | after.keys() if before.get(key) is not after.get(key)}

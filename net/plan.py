@@ -55,7 +55,7 @@ ROUTE_PROTOCOL = 83  # marks our routes (`ip route show proto 83`); unassigned i
 
 
 def pod_link(pod_uid: str) -> str:
-    """The host's end of a pod's veth pair."""
+    """Return the host's end of a pod's veth pair."""
     return POD_PREFIX + hashlib.sha256(pod_uid.encode()).hexdigest()[:POD_NAME_DIGITS]
 
 
@@ -66,7 +66,7 @@ def is_pod_link(name: str) -> bool:
 
 
 def mac_of(address: str, role: int) -> str:
-    """A locally administered MAC made of an IPv4 address; `role` keeps the two ends of a veth apart."""
+    """Return a locally administered MAC made of an IPv4 address; `role` keeps the two ends of a veth apart."""
     return ":".join(f"{byte:02x}" for byte in (0x0A, role, *ipaddress.IPv4Address(address).packed))
 
 
@@ -129,7 +129,7 @@ class Port:
 
 @dataclass(frozen=True, slots=True)
 class Sysctl:
-    """A kernel setting under /proc/sys/net; those of a link go with it, an `optional` one may not exist."""
+    """A kernel setting under /proc/sys/net. It is reset when `link` is recreated. An `optional` one may not exist."""
 
     path: str
     value: str
@@ -159,8 +159,9 @@ class Address:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """`gateway` "" means directly on the link; `source` is the host's own address for packets it sends. `local`
-    addresses are the host's. A route without a link is a blackhole.
+    """A route. Without `gateway` it is on-link, and without `link` it is a blackhole.
+
+    `source` is the source address of the host's own packets. A `local` route delivers packets to the host.
     """
 
     destination: str
@@ -231,7 +232,7 @@ class Peer:
 
 
 def peer_of(node: Node) -> Peer | None:
-    """How to reach a node's pods, or None while it has no usable range or address."""
+    """Return a node as a peer, or None while it has no valid pod CIDR or address."""
     cidr, address = node.spec.pod_cidr, node.internal_ip
     try:
         ipaddress.IPv4Network(cidr)
@@ -250,7 +251,7 @@ class Underlay:
 
 
 def pod_mtu(underlay: Underlay, *, encrypted: bool = False) -> int:
-    """Bytes in a pod's packet such that the tunnel's packet fits the underlay."""
+    """Return the underlay's MTU minus the tunnel's overhead."""
     return underlay.mtu - (WIREGUARD_OVERHEAD if encrypted else VXLAN_OVERHEAD)
 
 
@@ -262,7 +263,7 @@ def desired(
     pods: Mapping[str, str],
     own_keys: Sequence[WireGuardKey] | None = None,
 ) -> Items:
-    """Everything that should be there.
+    """Return every item that the host should have.
 
     Args:
         host: this host.
@@ -281,8 +282,8 @@ def desired(
         # Pods must route through the bridge alone; a redirect would send them past the NAT.
         Sysctl("ipv4/conf/all/send_redirects", "0"),
         Sysctl(f"ipv4/conf/{BRIDGE}/send_redirects", "0", BRIDGE),
-        # Packets are routed, so the routing hooks see them all. Let the bridge call those hooks as well and it translates
-        # a Service's address itself, sends the packet on without routing it, and no pod can reach itself that way.
+        # Packets are routed, so the routing hooks see them all. If the bridge called those hooks too, it would
+        # translate a Service address and forward the packet without routing, which breaks hairpin traffic.
         Sysctl("bridge/bridge-nf-call-iptables", "0", optional=True),
         # Loose: a packet may arrive on another link than the one that leads back to its source.
         Sysctl(f"ipv4/conf/{BRIDGE}/rp_filter", "2", BRIDGE),
@@ -298,7 +299,7 @@ def desired(
     # The host's own connections to a ClusterIP need a route before the output hook can translate them.
     ipvs = host.proxy_mode == "ipvs"
     items.append(Route(_network(host.service_cidr), BRIDGE, source=bridge_ip, local=ipvs))
-    if ipvs:  # so that what it passes on can be masqueraded, and no client stays with an endpoint that left
+    if ipvs:  # allow masquerading, and expire connections to removed endpoints
         switches = ("conntrack", "expire_nodest_conn", "expire_quiescent_template")
         items += [Sysctl(f"ipv4/vs/{name}", "1", optional=True) for name in switches]
     if host.dns_ip:
@@ -321,7 +322,7 @@ def desired(
 def _tunnels(
     host: HostNetwork, underlay: Underlay, bridge_ip: str, mtu: int, own_keys: Sequence[WireGuardKey] | None
 ) -> list[Item]:
-    """The links that lead to other nodes, with the same settings as the bridge has."""
+    """Return the links that lead to other nodes, with the same settings as the bridge has."""
     items: list[Item] = []
     if own_keys is None:
         mac = mac_of(host.host_ip, TUNNEL_ROLE)
@@ -364,15 +365,16 @@ def peers_to_compare(
 
     Where two claim the same range or address, all nodes are returned, because name order decides which one gets it.
     """
-    if _is_contested(host, pod_cidr, before) or _is_contested(host, pod_cidr, after):
+    if _may_conflict(host, pod_cidr, before) or _may_conflict(host, pod_cidr, after):
         return before, after
     changed = [name for name in before.keys() | after.keys() if before.get(name) != after.get(name)]
     return {n: before[n] for n in changed if n in before}, {n: after[n] for n in changed if n in after}
 
 
-def _is_contested(host: HostNetwork, pod_cidr: str, peers: Mapping[str, Peer]) -> bool:
-    """Whether two nodes may claim the same, as far as it shows at a glance: ranges of one size overlap only when they
-    are equal.
+def _may_conflict(host: HostNetwork, pod_cidr: str, peers: Mapping[str, Peer]) -> bool:
+    """Whether two nodes may claim the same range or address.
+
+    This is a cheap test: ranges of equal size overlap only if they are equal, and mixed sizes count as a conflict.
     """
     others = [peer for name, peer in peers.items() if name != host.node_name]
     ranges = {pod_cidr, *(peer.pod_cidr for peer in others)}
@@ -386,7 +388,7 @@ def _network(cidr: str) -> str:
 
 
 class _Claims:
-    """Disjoint ranges, sorted, so that a thousand nodes cost no million comparisons."""
+    """Disjoint address ranges, kept sorted so that an overlap check is a binary search."""
 
     def __init__(self) -> None:
         self._starts: list[int] = []
@@ -395,11 +397,11 @@ class _Claims:
     def add(self, network: ipaddress.IPv4Network) -> bool:
         """Claim a range; False when it overlaps one that is claimed."""
         start, end = int(network.network_address), int(network.broadcast_address)
-        at = bisect.bisect(self._starts, start)
-        if (at and self._ends[at - 1] >= start) or (at < len(self._starts) and self._starts[at] <= end):
+        index = bisect.bisect(self._starts, start)
+        if (index and self._ends[index - 1] >= start) or (index < len(self._starts) and self._starts[index] <= end):
             return False
-        self._starts.insert(at, start)
-        self._ends.insert(at, end)
+        self._starts.insert(index, start)
+        self._ends.insert(index, end)
         return True
 
 
@@ -414,21 +416,23 @@ class Difference:
         return bool(self.remove or self.add)
 
 
-def difference(wanted: Mapping[tuple[str, ...], Item], actual: Mapping[tuple[str, ...], Item]) -> Difference:
+def difference(planned: Mapping[tuple[str, ...], Item], actual: Mapping[tuple[str, ...], Item]) -> Difference:
     """Compare two sets of items.
 
     A link of the wrong kind is removed and recreated, along with everything that depends on it.
     """
-    remade = {
+    recreated = {
         item.name
         for key, item in actual.items()
-        if isinstance(item, Link) and isinstance(want := wanted.get(key), Link) and not item.adjustable_to(want)
+        if isinstance(item, Link)
+        and isinstance(planned_link := planned.get(key), Link)
+        and not item.adjustable_to(planned_link)
     }
-    remove = [item for key, item in actual.items() if key not in wanted and item.link not in remade]
-    remove += [item for item in actual.values() if isinstance(item, Link) and item.name in remade]
-    add = [item for key, item in wanted.items() if actual.get(key) != item or item.link in remade]
-    if BRIDGE in remade:  # its ports are unplugged with it
-        add += [item for item in wanted.values() if isinstance(item, Port) and item not in add]
+    remove = [item for key, item in actual.items() if key not in planned and item.link not in recreated]
+    remove += [item for item in actual.values() if isinstance(item, Link) and item.name in recreated]
+    add = [item for key, item in planned.items() if actual.get(key) != item or item.link in recreated]
+    if BRIDGE in recreated:  # its ports are unplugged with it
+        add += [item for item in planned.values() if isinstance(item, Port) and item not in add]
     return Difference(
         tuple(sorted(remove, key=_rank, reverse=True)),
         tuple(sorted(add, key=_rank)),

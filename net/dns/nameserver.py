@@ -1,8 +1,8 @@
 """Starts and updates the node's DNS server process (`net.dns.process`), which keeps running without an agent.
 
-`start` finds the process that a previous agent started. Where there is none, or one of another version or with other
-settings, one is started, and the old one ends when the new one has received all names. Agent and process hold the same
-sockets, so that no question is lost in between, nor when the process ends by itself and is started again.
+`start` adopts the process of a previous agent. If there is none, or its version or settings differ, a new process is
+started, and the old process exits once the new one has been sent all names. The agent and the process share the
+sockets, so no query is lost during a replacement or a restart.
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ class Nameserver:
         self._names = names
         self._sockets: Sockets | None = None
         self._process: asyncio.StreamWriter | None = None
-        self._knows = False  # whether the process has received all names
-        self._outdated: socket.socket | None = None  # to an old process, which ends once its successor has them
+        self._has_all_names = False
+        self._outdated: socket.socket | None = None  # connection to a process that is being replaced
         self._task: asyncio.Task[None] | None = None
 
     async def start(self, thread: NamespaceThread) -> None:
@@ -76,23 +76,23 @@ class Nameserver:
             NetworkError: the address or the port is taken or not ours.
         """
         try:
-            process = await thread.run(self._find)
+            process = await thread.run(self._adopt)
         except OSError as error:
             address, port = self._address
             raise NetworkError(
                 f"cannot listen for DNS queries on {address}:{port}: {error.strerror or error}"
             ) from error
-        self._task = asyncio.create_task(self._keep(thread, process), name="net-dns")
+        self._task = asyncio.create_task(self._supervise(thread, process), name="net-dns")
 
     def changed(self, names: Names) -> None:
         """Send the changes to the process."""
-        if self._process and self._knows:
+        if self._process and self._has_all_names:
             send(self._process, msgspec.json.encode(names))
         else:
             self._send_all()
 
     async def stop(self, *, leave: bool) -> None:
-        """End the agent's part; the process keeps serving, unless it is to be stopped too."""
+        """Disconnect from the process. Stop it too, unless `leave` is set."""
         if self._process and not leave:
             send(self._process, b"")
             await self._process.drain()
@@ -104,9 +104,12 @@ class Nameserver:
 
     # --- the process ---
 
-    def _find(self) -> socket.socket | None:
-        """Reuse the process's sockets, or make some; return a connection to it if it can stay. Raises OSError."""
-        greeted = self._greeted()
+    def _adopt(self) -> socket.socket | None:
+        """Reuse the running process's sockets, or open new ones. Raises OSError.
+
+        Return a connection to that process if its version and settings are current.
+        """
+        greeted = self._connect()
         if greeted is None:
             self._sockets = _listen(self._address)
             return None
@@ -122,24 +125,24 @@ class Nameserver:
         self._outdated = process
         return None
 
-    def _greeted(self) -> tuple[socket.socket, bytes, Sockets] | None:
-        """The connection to the process, and its greeting; None: there is no process. Raises OSError."""
+    def _connect(self) -> tuple[socket.socket, bytes, Sockets] | None:
+        """Connect to the running process and read its greeting. Return None if there is none. Raises OSError."""
         for _ in range(CONNECT_ATTEMPTS):
             process = socket.socket(socket.AF_UNIX)
             process.settimeout(GREETING_TIMEOUT_S)
             try:
-                with _reachable(self._control) as path:
+                with _short_path(self._control) as path:
                     process.connect(path)
                 return process, *greeting(process)
             except (FileNotFoundError, ConnectionRefusedError):
                 process.close()
                 return None
-            except ConnectionError:  # it dropped this call, or is just ending: the port is still its own
+            except ConnectionError:  # the process hung up or is exiting, and still holds the port
                 process.close()
                 time.sleep(RETRY_S)
         return None
 
-    async def _keep(self, thread: NamespaceThread, process: socket.socket | None) -> None:
+    async def _supervise(self, thread: NamespaceThread, process: socket.socket | None) -> None:
         """Stay connected to a process, and start another when it ends."""
         while True:
             try:
@@ -153,21 +156,21 @@ class Nameserver:
 
     async def _start_another(self, thread: NamespaceThread) -> socket.socket:
         """Start a process; return the connection to it. Raises OSError."""
-        ours, its = socket.socketpair()
-        with its:
+        agent_end, process_end = socket.socketpair()
+        with process_end:
             try:
-                await thread.run(self._launch, its)
+                await thread.run(self._launch, process_end)
             except BaseException:
-                ours.close()
+                agent_end.close()
                 raise
-        return ours
+        return agent_end
 
     def _launch(self, agent: socket.socket) -> None:
         assert self._sockets
         fresh = self._control.with_suffix(".new")
         fresh.unlink(missing_ok=True)
         with socket.socket(socket.AF_UNIX) as control:
-            with _reachable(fresh) as path:
+            with _short_path(fresh) as path:
                 control.bind(path)
             control.listen()
             fresh.replace(self._control)
@@ -186,14 +189,14 @@ class Nameserver:
                 metrics.DNS_RELAYED.text = (await receive(reader)).decode()
         finally:
             self._process.close()
-            self._process, self._knows = None, False
+            self._process, self._has_all_names = None, False
 
     def _send_all(self) -> None:
         names = self._names()
         if self._process is None or names is None:
             return
         send(self._process, msgspec.json.encode(names))
-        self._knows = True
+        self._has_all_names = True
         if self._outdated:
             with suppress(OSError):
                 self._outdated.sendall(bytes(4))  # an empty message
@@ -203,23 +206,23 @@ class Nameserver:
 
 def _listen(address: tuple[str, int]) -> Sockets:
     """Open the DNS server's sockets. Raises OSError."""
-    made: list[socket.socket] = []
+    sockets: list[socket.socket] = []
     try:
         for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
             channel = socket.socket(socket.AF_INET, kind)
-            made.append(channel)
+            sockets.append(channel)
             channel.setsockopt(socket.SOL_IP, IP_FREEBIND, 1)
             if kind == socket.SOCK_STREAM:
                 channel.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             else:
                 _enlarge_buffer(channel)
             channel.bind(address)
-        made[1].listen(BACKLOG)
+        sockets[1].listen(BACKLOG)
     except OSError:
-        for channel in made:
+        for channel in sockets:
             channel.close()
         raise
-    return Sockets(*made)
+    return Sockets(*sockets)
 
 
 def _enlarge_buffer(datagrams: socket.socket) -> None:
@@ -230,10 +233,10 @@ def _enlarge_buffer(datagrams: socket.socket) -> None:
 
 
 @contextmanager
-def _reachable(path: Path) -> Iterator[str]:
-    """A short form of the path: a socket's path is limited to 107 characters."""
-    folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+def _short_path(path: Path) -> Iterator[str]:
+    """Return a short form of the path: a socket's path is limited to 107 characters."""
+    directory = os.open(path.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        yield f"/proc/self/fd/{folder}/{path.name}"
+        yield f"/proc/self/fd/{directory}/{path.name}"
     finally:
-        os.close(folder)
+        os.close(directory)

@@ -61,7 +61,7 @@ class Answer:
 
     @property
     def negative(self) -> bool:
-        """Whether the zone's SOA belongs to it."""
+        """Whether this is a negative answer, which carries the zone's SOA."""
         return not self.records and self.rcode in (NOERROR, NXDOMAIN)
 
 
@@ -83,9 +83,9 @@ class Entry:
     """A Service as DNS sees it.
 
     Attributes:
-        ports: those that the Service declares, as (name, protocol, number).
+        ports: the declared ports, as (name, protocol, number).
         addresses: the ClusterIPs; a headless Service has none.
-        external_name: where an ExternalName leads; None for every other Service.
+        external_name: the target of an ExternalName Service; None for every other Service.
         silent: endpoints that served when their nodes were last heard from: the fallback for a name without ready
             endpoints.
         aliases: further names in its namespace. They never hide a name that exists otherwise.
@@ -104,7 +104,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class _Target:
-    """What a name of a Service leads to; port 0: none is declared."""
+    """An address and port that a Service name resolves to. Port 0 means that no port is declared."""
 
     name: str
     address: str
@@ -138,9 +138,9 @@ class Zone:
 
     @namespaces.setter
     def namespaces(self, names: Collection[str]) -> None:
-        given = frozenset(names)
-        if given != self._namespaces:
-            self._namespaces = given
+        namespaces = frozenset(names)
+        if namespaces != self._namespaces:
+            self._namespaces = namespaces
             self.serial += 1
 
     @property
@@ -178,7 +178,7 @@ class Zone:
             yield from ((address, f"{label}.{base}") for label, address in subset.hosts)
 
     def soa(self) -> Record:
-        """The zone's SOA; its data is "MNAME RNAME SERIAL REFRESH RETRY EXPIRE MINIMUM"."""
+        """Return the zone's SOA; its data is "MNAME RNAME SERIAL REFRESH RETRY EXPIRE MINIMUM"."""
         data = f"ns.dns.{self.domain} hostmaster.{self.domain} {self.serial & 0xFFFFFFFF} 7200 1800 86400 {TTL_S}"
         return Record(self.domain, SOA, data)
 
@@ -223,14 +223,18 @@ class Zone:
         entry = self._entries.get(f"{namespace}/{labels[-2]}")
         if entry is None:
             return NO_SUCH_NAME
-        below = labels[:-2]
+        prefix_labels = labels[:-2]
         base = ".".join((labels[-2], namespace, "svc", self.domain))
         if entry.external_name is not None:
-            return NO_SUCH_NAME if below else _external(name, kind, entry.external_name)
-        if len(below) == 1 and below[0].startswith("_"):  # "_http" or "_tcp" alone: a parent of names that exist
+            return NO_SUCH_NAME if prefix_labels else _external(name, kind, entry.external_name)
+        if len(prefix_labels) == 1 and prefix_labels[0].startswith(
+            "_"
+        ):  # "_http" or "_tcp" alone: a parent of names that exist
             known = {word for port, protocol, _ in _ports(entry) for word in (f"_{port}", f"_{protocol}")}
-            return NO_SUCH_RECORD if below[0] in known else NO_SUCH_NAME
-        targets = list(_targets(entry, entry.subsets, base, below)) or list(_targets(entry, entry.silent, base, below))
+            return NO_SUCH_RECORD if prefix_labels[0] in known else NO_SUCH_NAME
+        targets = list(_targets(entry, entry.subsets, base, prefix_labels)) or list(
+            _targets(entry, entry.silent, base, prefix_labels)
+        )
         return _answer(name, kind, targets)
 
     def _alias(self, name: str, kind: int, alias: str) -> Answer:
@@ -281,7 +285,7 @@ def _addresses(name: str, kind: int, addresses: Iterable[str]) -> Answer:
 
 
 def _external(name: str, kind: int, target: str) -> Answer:
-    """A CNAME, which the server follows."""
+    """Return a CNAME, which the server follows."""
     target = target.lower().strip(".")
     if not target or is_ipv4(target):
         return NO_SUCH_NAME
@@ -292,22 +296,24 @@ def _ports(entry: Entry) -> Iterable[tuple[str, str, int]]:
     return [port for subset in entry.subsets for port in subset.ports] if entry.headless else entry.ports
 
 
-def _targets(entry: Entry, subsets: Iterable[Subset], base: str, below: list[str]) -> Iterator[_Target]:
-    """What a Service's name leads to, with the labels `below` it: none, an endpoint's, or those of a port and its protocol."""
-    wanted = tuple(label.removeprefix("_") for label in below) if len(below) == 2 else None
-    if len(below) > 2 or (wanted is not None and not all(label.startswith("_") and label[1:] for label in below)):
+def _targets(entry: Entry, subsets: Iterable[Subset], base: str, prefix_labels: list[str]) -> Iterator[_Target]:
+    """Yield the targets of a Service name. `prefix_labels` is empty, a hostname, or a port and a protocol."""
+    requested_port = tuple(label.removeprefix("_") for label in prefix_labels) if len(prefix_labels) == 2 else None
+    if len(prefix_labels) > 2 or (
+        requested_port is not None and not all(label.startswith("_") and label[1:] for label in prefix_labels)
+    ):
         return
-    if entry.headless or len(below) == 1:
+    if entry.headless or len(prefix_labels) == 1:
         for subset in subsets:
-            numbers = [number for *what, number in subset.ports if wanted in (None, tuple(what))]
-            if not subset.ports and wanted is None:
+            numbers = [number for *port_key, number in subset.ports if requested_port in (None, tuple(port_key))]
+            if not subset.ports and requested_port is None:
                 numbers = [0]
             for label, address in subset.hosts:
-                if len(below) != 1 or label == below[0]:
+                if len(prefix_labels) != 1 or label == prefix_labels[0]:
                     yield from (_Target(f"{label}.{base}", address, number) for number in numbers)
         return
-    for *what, number in _ports(entry):
-        if wanted in (None, tuple(what)):
+    for *port_key, number in _ports(entry):
+        if requested_port in (None, tuple(port_key)):
             yield from (_Target(base, address, number) for address in entry.addresses)
 
 
@@ -326,16 +332,16 @@ def _answer(name: str, kind: int, targets: list[_Target]) -> Answer:
 
 
 def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:
-    """What DNS needs to know of a Service and its slices."""
+    """Build the DNS entry of a Service and its EndpointSlices."""
     spec = service.spec
-    every = spec.publish_not_ready_addresses
+    publish_not_ready = spec.publish_not_ready_addresses
     return Entry(
         name=service.name,
         namespace=service.namespace,
         headless=service.headless,
         addresses=() if service.headless else tuple(filter(is_ipv4, spec.cluster_ips or (spec.cluster_ip,))),
         ports=tuple((port.name.lower(), port.protocol.lower(), port.port) for port in spec.ports),
-        subsets=_subsets(slices, lambda conditions: every or conditions.ready is not False),
+        subsets=_subsets(slices, lambda conditions: publish_not_ready or conditions.ready is not False),
         external_name=spec.external_name if spec.type == "ExternalName" else None,
         silent=_subsets(slices, _is_silent),
         aliases=tuple(service.metadata.annotations.get(DNS_ALIASES, "").lower().replace(",", " ").split()),
@@ -346,18 +352,20 @@ def _is_silent(conditions: EndpointConditions) -> bool:
     return conditions.ready is False and bool(conditions.serving) and not conditions.terminating
 
 
-def _subsets(slices: Iterable[EndpointSlice], wanted: Callable[[EndpointConditions], bool]) -> tuple[Subset, ...]:
-    """Slices with the same ports become one subset; in each, endpoints are sorted, and named once."""
+def _subsets(slices: Iterable[EndpointSlice], include: Callable[[EndpointConditions], bool]) -> tuple[Subset, ...]:
+    """Merge slices with the same ports into subsets of sorted, unique endpoints."""
     hosts: dict[tuple[tuple[str, str, int], ...], set[tuple[str, str]]] = {}
-    for piece in slices:
-        if piece.address_type != "IPv4":
+    for endpoint_slice in slices:
+        if endpoint_slice.address_type != "IPv4":
             continue
-        ports = tuple((port.name.lower(), port.protocol.lower(), port.port) for port in piece.ports if port.port)
-        into = hosts.setdefault(tuple(sorted(ports)), set())
-        for endpoint in piece.endpoints:
-            if wanted(endpoint.conditions):
-                into.update((_label(endpoint, address), address) for address in endpoint.addresses)
-    return tuple(Subset(tuple(sorted(found)), ports) for ports, found in sorted(hosts.items()) if found)
+        ports = tuple(
+            (port.name.lower(), port.protocol.lower(), port.port) for port in endpoint_slice.ports if port.port
+        )
+        subset_hosts = hosts.setdefault(tuple(sorted(ports)), set())
+        for endpoint in endpoint_slice.endpoints:
+            if include(endpoint.conditions):
+                subset_hosts.update((_label(endpoint, address), address) for address in endpoint.addresses)
+    return tuple(Subset(tuple(sorted(endpoints)), ports) for ports, endpoints in sorted(hosts.items()) if endpoints)
 
 
 def _label(endpoint: Endpoint, address: str) -> str:

@@ -1,12 +1,11 @@
-"""The cluster's DNS server on one host: UDP and TCP on the cluster's DNS address, answers out of a `Zone`.
+"""The cluster's DNS server on one host. It answers UDP and TCP queries from a `Zone`.
 
-It runs in a process of its own (`net.dns.process`), and answers a question that it has answered before, about a zone that has not
-changed since, by copying bytes. Names outside the zone go to the host's nameservers; without any they are refused,
-which fails at once, where silence would cost the client its timeout. An ExternalName outside the
-zone is asked for there as well.
+It runs in a separate process (`net.dns.process`) and caches encoded replies until the zone changes. Names outside the
+zone, including ExternalName targets, are forwarded to the host's nameservers. If the host has none, queries for outside
+names are refused, so that the client does not wait for a timeout.
 
-Failure: nothing that a client sends raises. What cannot be read at all is dropped (there is nobody to answer), what can
-be read in part gets FORMERR, and an error of ours SERVFAIL.
+Failure: no client input raises. A message without a header is dropped, a malformed query gets FORMERR, and an internal
+error gets SERVFAIL.
 """
 
 from __future__ import annotations
@@ -34,13 +33,13 @@ MAX_QUERY_BYTES = 4096  # by UDP; a longer query is cut off, and gets FORMERR
 TCP_IDLE_S = 10.0
 MAX_TCP_CONNECTIONS = 256
 DATAGRAM_BATCH_SIZE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
-LAST_ANSWERS_S = 5.0  # for questions under way when the server stops; their clients wait no longer
+DRAIN_TIMEOUT_S = 5.0  # for questions under way when the server stops; their clients wait no longer
 TRANSFERS = (251, 252)  # IXFR, AXFR: zone transfers, which are not offered
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """What the resolvers must be asked: the client's own question, or for the `target` of a CNAME that is `known`."""
+    """A query to forward upstream: the client's query, or a lookup of `target`, whose CNAME record is in `known`."""
 
     query: bytes
     record: DNSRecord
@@ -55,14 +54,14 @@ class DnsServer:
         self._zone = zone
         self._upstream = upstream
         self._clock = clock
-        self._known: dict[bytes, tuple[bytes, int]] = {}
-        self._known_serial = 0
+        self._cache: dict[bytes, tuple[bytes, int]] = {}
+        self._cache_serial = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._datagrams: socket.socket | None = None
         self._server: asyncio.Server | None = None
 
     async def start(self, datagrams: socket.socket, streams: socket.socket) -> None:
-        """Answer what comes, and what waits there already."""
+        """Start answering queries, including those already queued on the sockets."""
         self._datagrams = datagrams
         asyncio.get_running_loop().add_reader(datagrams, self._read)
         self._server = await asyncio.start_server(self._serve_stream, sock=streams)
@@ -74,7 +73,7 @@ class DnsServer:
         if self._server:
             self._server.close()
         if self._tasks:
-            await asyncio.wait(self._tasks, timeout=LAST_ANSWERS_S)
+            await asyncio.wait(self._tasks, timeout=DRAIN_TIMEOUT_S)
         for task in self._tasks:
             task.cancel()
         self._upstream.close()
@@ -82,7 +81,7 @@ class DnsServer:
     # --- answering --------------------------------------------------------------------------------------------------
 
     def respond(self, query: bytes, *, stream: bool) -> bytes | Question | None:
-        """The response's bytes, a question to forward upstream, or None when no response can be sent.
+        """Return the response's bytes, a question to forward upstream, or None when no response can be sent.
 
         Args:
             query: a message as received.
@@ -90,19 +89,19 @@ class DnsServer:
         """
         if len(query) < HEADER or query[2] & 0x80:  # too short to have an id, or itself a response
             return None
-        if self._known_serial != self._zone.serial:
-            self._known.clear()
-            self._known_serial = self._zone.serial
-        known = None if stream else self._known.get(query[2:])
-        if known:
-            remembered, rcode = known
-            return _counted(query[:2] + remembered, rcode)
+        if self._cache_serial != self._zone.serial:
+            self._cache.clear()
+            self._cache_serial = self._zone.serial
+        cached = None if stream else self._cache.get(query[2:])
+        if cached:
+            cached_reply, rcode = cached
+            return _counted(query[:2] + cached_reply, rcode)
         try:
             record = DNSRecord.parse(query)
             name = str(record.q.qname).lower().rstrip(".") if record.questions else ""
         except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
             return _counted(refusal(query, FORMERR), FORMERR)
-        if rcode := _objection(query, record):
+        if rcode := _rejection_code(query, record):
             return _counted(refusal(query, rcode), rcode)
         try:
             return self._answer(query, record, name, stream=stream)
@@ -118,18 +117,20 @@ class DnsServer:
             return Question(query, record)
         if answer.records and answer.records[0].type == CNAME and kind != CNAME:
             target = str(answer.records[0].data)
-            further = self._zone.answer(target, kind)
-            outside = further.outside
+            target_answer = self._zone.answer(target, kind)
+            outside = target_answer.outside
             if outside and self._upstream:
                 return Question(query, record, answer.records, target)
             if not outside:  # a cluster name without an address counts as nonexistent
-                answer = Answer(records=(*answer.records, *further.records)) if further.records else Answer()
+                answer = (
+                    Answer(records=(*answer.records, *target_answer.records)) if target_answer.records else Answer()
+                )
         reply = pack(self._reply(record, answer), record, stream=stream)
         # Several records are rotated on each answer, to spread clients.
         if not stream and not outside and len(answer.records) <= 1:
-            if len(self._known) >= CACHE_SIZE:
-                self._known.clear()
-            self._known[bytes(query[2:])] = (reply[2:], answer.rcode)
+            if len(self._cache) >= CACHE_SIZE:
+                self._cache.clear()
+            self._cache[bytes(query[2:])] = (reply[2:], answer.rcode)
         return _counted(reply, answer.rcode)
 
     def _reply(self, record: DNSRecord, answer: Answer) -> DNSRecord:
@@ -152,13 +153,15 @@ class DnsServer:
             lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
             lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
             query = bytes(lookup.pack())
-        found = await self._upstream.ask(query, stream=stream)
-        if found is None:
+        upstream_reply = await self._upstream.ask(query, stream=stream)
+        if upstream_reply is None:
             return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
         if not question.target:
-            return _counted(found if stream else fitted(found, query, record), found[3] & 0xF)
+            return _counted(
+                upstream_reply if stream else fitted(upstream_reply, query, record), upstream_reply[3] & 0xF
+            )
         try:
-            response = DNSRecord.parse(found)
+            response = DNSRecord.parse(upstream_reply)
         except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
             return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
         reply = record.reply(ra=1, aa=0)
@@ -179,7 +182,7 @@ class DnsServer:
             self._answer_datagram(query, client)
 
     def _answer_datagram(self, query: bytes, client: tuple[str, int]) -> None:
-        """At once, or when an upstream resolver has answered."""
+        """Answer a UDP query immediately, or start a task that forwards it upstream."""
         began = self._clock.monotonic()
         answer = self.respond(query, stream=False)
         if isinstance(answer, Question) and self._upstream.busy:
@@ -228,8 +231,8 @@ class DnsServer:
             writer.close()
 
 
-def _objection(query: bytes, record: DNSRecord) -> int:
-    """The error code for a well-formed question that is not answered, or 0."""
+def _rejection_code(query: bytes, record: DNSRecord) -> int:
+    """Return the error code for a well-formed question that is not answered, or 0."""
     if (query[2] >> 3) & 0xF:
         return NOTIMP
     if len(record.questions) != 1:

@@ -31,7 +31,7 @@ def controls(table_name: str) -> bool:
 
 
 def node_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
-    """The rich rules for the zone of the node's interface, spelled as firewalld lists them."""
+    """Return the rich rules for the zone of the node's interface, spelled as firewalld lists them."""
     for_nodes = [_port("udp", port) for port in openings.tunnel_ports] + _kubelet_api(host)
     from_nodes = {f'source address="{address}" {port}' for address in openings.nodes for port in for_nodes}
     ports = {_port(port.protocol, port.number) for port in openings.ports}
@@ -39,7 +39,7 @@ def node_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
 
 
 def pod_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
-    """The rich rules that leave pods only DNS, ping, the kubelet API and the open ports of the host."""
+    """Return the rich rules that leave pods only DNS, ping, the kubelet API and the open ports of the host."""
     conditions = {'protocol value="icmp"', *(_port(port.protocol, port.number) for port in openings.ports)}
     conditions.update(_kubelet_api(host))
     if host.dns_ip:
@@ -60,29 +60,29 @@ def _port(protocol: str, number: int) -> str:
 
 
 def configure(host: HostNetwork, underlay: str, openings: Openings | None) -> bool:
-    """Add what is missing and remove what is outdated, with None everything; return whether anything changed.
+    """Add missing rules and remove outdated ones (all, if `openings` is None). Return whether anything changed.
 
     Raises:
         NetworkError: firewall-cmd failed.
     """
     zones, present = _parse_zones(run(PROGRAM, "--list-all-zones"))
     node_zone = zones.get(underlay) or run(PROGRAM, "--get-default-zone").strip()
-    # An administrator who has placed the pods in a zone, or trusts them for good, keeps that.
+    # Leave the pods' zone alone if an administrator has chosen another zone or trusts the pods permanently.
     permanent = run(PROGRAM, "--permanent", f"--zone={POD_ZONE}", "--list-all").split()
-    placed = zones.get(BRIDGE, POD_ZONE) != POD_ZONE or BRIDGE in permanent or host.cluster_cidr in permanent
+    admin_configured = zones.get(BRIDGE, POD_ZONE) != POD_ZONE or BRIDGE in permanent or host.cluster_cidr in permanent
 
-    wanted: dict[str, set[str]] = {zone: set() for zone in present}
+    desired: dict[str, set[str]] = {zone: set() for zone in present}
     if openings:
-        wanted[node_zone] |= node_zone_rules(host, openings)
-        wanted[POD_ZONE] |= set() if placed else pod_zone_rules(host, openings)
-    links = () if placed else (BRIDGE, *openings.tunnel_links) if openings else OWN_LINKS
+        desired[node_zone] |= node_zone_rules(host, openings)
+        desired[POD_ZONE] |= set() if admin_configured else pod_zone_rules(host, openings)
+    links = () if admin_configured else (BRIDGE, *openings.tunnel_links) if openings else OWN_LINKS
     # In this order, the pods are never trusted without the rules that restrict them.
-    steps = [(zone, "--add-rich-rule", wanted[zone] - present[zone]) for zone in present]
+    steps = [(zone, "--add-rich-rule", desired[zone] - present[zone]) for zone in present]
     if openings:
         steps.append((POD_ZONE, "--add-interface", {link for link in links if link not in zones}))
     elif present[POD_ZONE]:
         steps.append((POD_ZONE, "--remove-interface", {link for link in links if zones.get(link) == POD_ZONE}))
-    steps += [(zone, "--remove-rich-rule", present[zone] - wanted[zone]) for zone in present]
+    steps += [(zone, "--remove-rich-rule", present[zone] - desired[zone]) for zone in present]
     for zone, option, values in steps:
         if values:
             run(PROGRAM, f"--zone={zone}", *(f"{option}={value}" for value in sorted(values)))
@@ -90,7 +90,7 @@ def configure(host: HostNetwork, underlay: str, openings: Openings | None) -> bo
 
 
 def _parse_zones(listing: str) -> tuple[dict[str, str], dict[str, set[str]]]:
-    """The zone of each interface, and our rich rules in each zone."""
+    """Return the zone of each interface, and our rich rules in each zone."""
     zones: dict[str, str] = {}
     rules: dict[str, set[str]] = {}
     zone = ""

@@ -60,9 +60,9 @@ def forget(gone: Collection[Target], opened: Collection[Target] = (), served: Co
     """Delete entries, in the calling thread's network namespace.
 
     Args:
-        gone: endpoints that left; what leads to them is deleted.
-        opened: where clients may send to from now on, "" being any address of this host; what was sent there and leads to none
-            of the endpoints `served` is deleted. Not for TCP, whose clients reconnect by themselves.
+        gone: removed endpoints. Entries that are translated to them are deleted.
+        opened: destinations that are served from now on ("" is any address of this host). Their entries are deleted
+            unless the endpoint is in `served`. Not for TCP, whose clients reconnect by themselves.
         served: all endpoints of these protocols.
 
     Returns:
@@ -75,21 +75,21 @@ def forget(gone: Collection[Target], opened: Collection[Target] = (), served: Co
     with _open() as channel:
         for protocol in sorted({protocol for protocol, _, _ in (*gone, *opened)}):
             channel.send(question(protocol))
-            found = [entry for entry in entries(_answers(channel)) if _is_stale(entry, gone, opened, served)]
-            for entry in found:
+            stale = [entry for entry in entries(_read_dump(channel)) if _is_stale(entry, gone, opened, served)]
+            for entry in stale:
                 _change_entry(channel, deletion(entry.key))
-            deleted += len(found)
+            deleted += len(stale)
     return deleted
 
 
 def flows() -> list[Entry]:
-    """All connections that the calling thread's network namespace knows. Raises OSError."""
-    found: list[Entry] = []
+    """Return all tracked connections of the calling thread's network namespace. Raises OSError."""
+    connections: list[Entry] = []
     with _open() as channel:
         for protocol in (TCP, UDP, SCTP):
             channel.send(question(protocol, unanswered=False))
-            found += entries(_answers(channel))
-    return found
+            connections += entries(_read_dump(channel))
+    return connections
 
 
 def end(forbidden: Collection[Entry]) -> int:
@@ -134,7 +134,7 @@ def _is_local(address: str) -> bool:
 
 
 def question(protocol: int, *, unanswered: bool = True) -> bytes:
-    """The message that asks for the entries of a protocol; `unanswered`: of TCP, the translated ones that saw no answer."""
+    """Build a dump request for a protocol. `unanswered` limits TCP to translated entries without a reply."""
     flow = _attribute(CTA_TUPLE_PROTO | NESTED, _attribute(CTA_PROTO_NUM, bytes([protocol])))
     flags = _attribute(CTA_FILTER_ORIG_FLAGS, struct.pack("=I", 0))
     flags += _attribute(CTA_FILTER_REPLY_FLAGS, struct.pack("=I", MATCH_PROTOCOL))
@@ -146,31 +146,33 @@ def question(protocol: int, *, unanswered: bool = True) -> bytes:
 
 
 def deletion(key: bytes) -> bytes:
-    """The message that deletes the entry with the original tuple `key`."""
+    """Return the message that deletes the entry with the original tuple `key`."""
     return _message(DELETE, NLM_F_REQUEST | NLM_F_ACK, _attribute(CTA_TUPLE_ORIG | NESTED, key))
 
 
 def marking(key: bytes) -> bytes:
-    """The message that marks the entry with the original tuple `key` as forbidden."""
+    """Return the message that marks the entry with the original tuple `key` as forbidden."""
     mark = struct.pack(">I", FORBIDDEN)
     body = _attribute(CTA_TUPLE_ORIG | NESTED, key) + _attribute(CTA_MARK, mark) + _attribute(CTA_MARK_MASK, mark)
     return _message(NEW, NLM_F_REQUEST | NLM_F_ACK, body)
 
 
 def entries(answers: Iterator[bytes]) -> Iterator[Entry]:
-    """The entries of a dump; those that cannot be read are left out."""
+    """Parse the entries of a dump, skipping unreadable ones."""
     for body in answers:
-        found = dict(_attributes(body))
-        key = found.get(CTA_TUPLE_ORIG, b"")
-        destination = _place(key, CTA_IP_V4_DST, CTA_PROTO_DST_PORT)
-        endpoint = _place(found.get(CTA_TUPLE_REPLY, b""), CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)  # the source of replies
-        client = _place(key, CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)
+        attributes = dict(_attributes(body))
+        key = attributes.get(CTA_TUPLE_ORIG, b"")
+        destination = _flow_end(key, CTA_IP_V4_DST, CTA_PROTO_DST_PORT)
+        endpoint = _flow_end(
+            attributes.get(CTA_TUPLE_REPLY, b""), CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT
+        )  # the source of replies
+        client = _flow_end(key, CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)
         if destination and endpoint:
             yield Entry(destination, endpoint, key, client or NO_TARGET)
 
 
-def _place(flow: bytes, address_kind: int, port_kind: int) -> Target | None:
-    """One end of a flow."""
+def _flow_end(flow: bytes, address_kind: int, port_kind: int) -> Target | None:
+    """Parse the source or the destination of a conntrack tuple."""
     parts = dict(_attributes(flow))
     address = dict(_attributes(parts.get(CTA_TUPLE_IP, b""))).get(address_kind, b"")
     numbers = dict(_attributes(parts.get(CTA_TUPLE_PROTO, b"")))
@@ -180,8 +182,8 @@ def _place(flow: bytes, address_kind: int, port_kind: int) -> Target | None:
     return protocol[0], socket.inet_ntoa(address), int.from_bytes(port, "big")
 
 
-def _answers(channel: socket.socket) -> Iterator[bytes]:
-    """The attributes of each entry of a dump."""
+def _read_dump(channel: socket.socket) -> Iterator[bytes]:
+    """Yield the attributes of each entry of a dump."""
     while True:
         data, offset = channel.recv(READ_SIZE), 0
         while offset + 16 <= len(data):

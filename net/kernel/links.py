@@ -4,7 +4,7 @@ Everything here runs inside the host's `NamespaceThread`: netlink sockets are ma
 pod's namespace is set up from the inside by a socket that lives as long as the visit. The veth pair is created with its
 far end already in the pod's namespace, so no half-configured link is ever seen on the host.
 
-Adding is replacing: `add` may be called for what is there already. What is gone already counts as removed.
+`add` replaces an existing item, and `remove` ignores a missing one.
 """
 
 from __future__ import annotations
@@ -64,12 +64,12 @@ GONE = {errno.ENOENT, errno.ESRCH, errno.ENODEV, errno.EADDRNOTAVAIL, errno.ENXI
 
 
 class NetworkError(Exception):
-    """The kernel refused; the message says what was asked and what it answered."""
+    """The kernel rejected an operation. The message names the operation and the error."""
 
 
 @dataclass(frozen=True, slots=True)
 class Attachment:
-    """A pod's place in the network."""
+    """A pod's network namespace and address."""
 
     pod_uid: str
     netns_path: str
@@ -78,7 +78,7 @@ class Attachment:
 
 @dataclass(frozen=True, slots=True)
 class Gateway:
-    """What a pod's end of the network needs to know of the host."""
+    """The gateway and MTU to configure in a pod's network namespace."""
 
     address: str
     mac: str
@@ -118,28 +118,28 @@ class HostLinks:
             f"{where} has the address {host_ip}: set --address to the address of one of the host's interfaces"
         )
 
-    def read(self, wanted: Items) -> Items:
+    def read(self, desired: Items) -> Items:
         """Read the current state of the kinds of items that we manage.
 
-        Settings (sysctls) are read only where `wanted` names them; routes, if they carry our protocol number; neighbours
+        Settings (sysctls) are read only where `desired` names them; routes, if they carry our protocol number; neighbours
         and forwarding entries, if they are permanent and on our links.
 
         Raises:
             NetworkError: the kernel refused.
         """
         with _explained("cannot read the host's network configuration"):
-            return self._read(wanted)
+            return self._read(desired)
 
-    def _read(self, wanted: Items) -> Items:
+    def _read(self, desired: Items) -> Items:
         links = list(self._links())
         names = {link["index"]: link.get_attr("IFLA_IFNAME") for link in links}
         self._index = {name: index for index, name in names.items()}
-        items: list[Item] = [found for link in links if (found := _link_item(link, names))]
+        items: list[Item] = [link_item for link in links if (link_item := _link_item(link, names))]
         for link in [item for item in items if isinstance(item, Link) and item.kind == "wireguard"]:
             if link.name in WIREGUARD_LINKS:
                 public_key, peers = wireguard.read(link.name)
                 items += [replace(link, wireguard=WireGuardKey(public_key)), *peers]
-        for item in wanted.values():
+        for item in desired.values():
             if isinstance(item, Sysctl):
                 value = _read_sysctl(item.path)
                 if value is not None or item.optional:
@@ -172,7 +172,7 @@ class HostLinks:
         """Apply one item.
 
         Args:
-            item: what should be.
+            item: the desired state.
             attachments: by link name; a Port that is missing or has another MTU is repaired by attaching its pod again.
             gateway: needed to attach it.
 
@@ -199,7 +199,7 @@ class HostLinks:
             if isinstance(item, Port):
                 ports.append(item.name)
             elif remover := self._removers.get(type(item)):
-                with _explained(f"cannot remove {item}"), _gone():
+                with _explained(f"cannot remove {item}"), _ignore_missing():
                     remover(self, item)
         self.detach(ports)
 
@@ -245,8 +245,8 @@ class HostLinks:
             if error.code != errno.EEXIST:
                 raise
             with self._thread.visiting(fd):
-                ours = _has_link("eth0", mac)
-            if not ours:  # left over from a sandbox that is gone, or eth0 is something else's
+                attached = _has_link("eth0", mac)
+            if not attached:  # left over from a sandbox that is gone, or eth0 is something else's
                 self.detach([name])
                 self._make_pair(name, fd, attachment.address, gateway.mtu)
             else:
@@ -262,7 +262,7 @@ class HostLinks:
             kind="veth",
             address=mac_of(address, PORT_ROLE),
             mtu=mtu,
-            master=self._find(BRIDGE),
+            master=self._require_index(BRIDGE),
             state="up",
             peer={"ifname": "eth0", "net_ns_fd": fd, "address": mac_of(address, POD_ROLE), "mtu": mtu},
         )
@@ -277,17 +277,17 @@ class HostLinks:
         indexes = [index for name in names if (index := _index_of(name))]
         with _explained("cannot remove the pods' network interfaces"):
             if len(indexes) == 1:
-                with _gone():
+                with _ignore_missing():
                     self._route.link("del", index=indexes[0])
             elif indexes:
                 for index in indexes:
-                    with _gone():
+                    with _ignore_missing():
                         self._route.link("set", index=index, group=REAPED_GROUP)
-                with _gone():
+                with _ignore_missing():
                     self._route.link("del", index=0, group=REAPED_GROUP)
 
-    def _find(self, name: str) -> int:
-        """The number of one of the host's own links, which seldom changes."""
+    def _require_index(self, name: str) -> int:
+        """Return the interface index of one of our links. It seldom changes, so it is cached."""
         index = self._index.get(name) or _index_of(name)
         if not index:
             raise NetlinkError(errno.ENODEV, f"network interface {name} not found")
@@ -296,12 +296,12 @@ class HostLinks:
 
     def _get(self, name: str) -> Any:
         try:
-            found = list(self._route.link("get", ifname=name, ext_mask=SKIP_STATISTICS))
+            links = list(self._route.link("get", ifname=name, ext_mask=SKIP_STATISTICS))
         except NetlinkError as error:
             if error.code != errno.ENODEV:
                 raise
             return None
-        return found[0] if found else None
+        return links[0] if links else None
 
     def _add_link(self, item: Link) -> None:
         link = self._get(item.name)
@@ -330,20 +330,24 @@ class HostLinks:
         self._route.link("set", index=index, state="up" if item.up else "down")
 
     def _add_port(self, item: Port) -> None:
-        self._route.link("set", index=_index_of(item.name), master=self._find(item.master), mtu=item.mtu, state="up")
+        self._route.link(
+            "set", index=_index_of(item.name), master=self._require_index(item.master), mtu=item.mtu, state="up"
+        )
 
     def _add_sysctl(self, item: Sysctl) -> None:
         _write_sysctl(item.path, item.value, needed=True)
 
     def _add_address(self, item: Address) -> None:
         scope = SCOPE_HOST if item.listening else SCOPE_GLOBAL
-        self._route.addr("replace", index=self._find(item.link), address=item.address, prefixlen=32, scope=scope)
+        self._route.addr(
+            "replace", index=self._require_index(item.link), address=item.address, prefixlen=32, scope=scope
+        )
 
     def _add_route(self, item: Route) -> None:
         if not item.link:
             self._route.route("replace", dst=item.destination, type="blackhole", proto=ROUTE_PROTOCOL)
             return
-        options: dict[str, Any] = {"oif": self._find(item.link), "proto": ROUTE_PROTOCOL}
+        options: dict[str, Any] = {"oif": self._require_index(item.link), "proto": ROUTE_PROTOCOL}
         if item.source:
             options["prefsrc"] = item.source
         if item.local:
@@ -356,13 +360,13 @@ class HostLinks:
 
     def _add_neighbour(self, item: Neighbour) -> None:
         self._route.neigh(
-            "replace", dst=item.address, lladdr=item.mac, ifindex=self._find(item.link), state=NUD_PERMANENT
+            "replace", dst=item.address, lladdr=item.mac, ifindex=self._require_index(item.link), state=NUD_PERMANENT
         )
 
     def _add_forwarding(self, item: Forwarding) -> None:
         self._route.fdb(
             "replace",
-            ifindex=self._find(item.link),
+            ifindex=self._require_index(item.link),
             lladdr=item.mac,
             dst=item.destination,
             state=NUD_PERMANENT | NUD_NOARP,
@@ -374,17 +378,17 @@ class HostLinks:
         self._index.pop(item.name, None)
 
     def _remove_address(self, item: Address) -> None:
-        self._route.addr("del", index=self._find(item.link), address=item.address, prefixlen=32)
+        self._route.addr("del", index=self._require_index(item.link), address=item.address, prefixlen=32)
 
     def _remove_route(self, item: Route) -> None:
         options = {} if item.link else {"type": "blackhole"}
         self._route.route("del", dst=item.destination, proto=ROUTE_PROTOCOL, **options)
 
     def _remove_neighbour(self, item: Neighbour) -> None:
-        self._route.neigh("del", dst=item.address, lladdr=item.mac, ifindex=self._find(item.link))
+        self._route.neigh("del", dst=item.address, lladdr=item.mac, ifindex=self._require_index(item.link))
 
     def _remove_forwarding(self, item: Forwarding) -> None:
-        self._route.fdb("del", ifindex=self._find(item.link), lladdr=item.mac, dst=item.destination)
+        self._route.fdb("del", ifindex=self._require_index(item.link), lladdr=item.mac, dst=item.destination)
 
     _adders: Mapping[type, Callable[..., None]] = {
         Link: _add_link,
@@ -493,20 +497,20 @@ def _write_sysctl(path: str, value: str, *, needed: bool) -> None:
 class _explained:  # noqa: N801 - reads as a verb in `with`
     """Turn the kernel's refusal into a NetworkError that says what was asked."""
 
-    def __init__(self, what: str) -> None:
-        self._what = what
+    def __init__(self, message: str) -> None:
+        self._message = message
 
     def __enter__(self) -> None:
         pass
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         if isinstance(error, NetlinkError):
-            raise NetworkError(f"{self._what}: {os.strerror(error.code)}") from error
+            raise NetworkError(f"{self._message}: {os.strerror(error.code)}") from error
         if isinstance(error, OSError):
-            raise NetworkError(f"{self._what}: {error.strerror}") from error
+            raise NetworkError(f"{self._message}: {error.strerror}") from error
 
 
-class _gone:  # noqa: N801 - reads as an adjective in `with`
+class _ignore_missing:  # noqa: N801 - reads as a verb in `with`
     """Ignore the error that something to be removed does not exist."""
 
     def __enter__(self) -> None:

@@ -17,7 +17,7 @@ from steersman.types import Service
 from steersman.types.core import ServicePort
 
 KEEP_SOURCE_MARK = 0x8000  # on packets whose client address the endpoint must see (externalTrafficPolicy: Local)
-DROP_MARK = 0x2000  # on packets that are to be dropped, where the table that says so cannot do it
+DROP_MARK = 0x2000  # on packets to drop later, because iptables' table `nat` cannot drop
 AFFINITY_SET_PREFIX = "clients"  # how the names of session affinity's sets begin
 
 
@@ -28,7 +28,7 @@ class Target:
     address: str
     port: int
     local: bool
-    zones: frozenset[str] = frozenset()  # whose clients it is meant for, by its hints
+    zones: frozenset[str] = frozenset()  # from the endpoint's topology hints
     nodes: frozenset[str] = frozenset()
 
     @property
@@ -51,31 +51,31 @@ class Syntax(Protocol):
     drop: Rule
 
     def name(self, prefix: str, *parts: object) -> str:
-        """The name of a chain, or of a session affinity set."""
+        """Return the name of a chain, or of a session affinity set."""
         ...
 
     def from_inside(self, cluster_cidrs: Sequence[str], chain: str) -> tuple[Rule, ...]:
-        """Pods, and the host itself, go there."""
+        """Return rules that send traffic from pods and from the host itself to `chain`."""
         ...
 
     def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
-        """Only clients of these ranges go there."""
+        """Return rules that send clients in `ranges` to `chain` and drop all others."""
         ...
 
     def route(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
-        """To any of the endpoints."""
+        """Return rules that pick a random endpoint."""
         ...
 
-    def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
-        """To the endpoint that a client had before, else to any."""
+    def route_by_affinity(self, endpoints: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
+        """Return rules that pick the client's previous endpoint, or a random endpoint for a new client."""
         ...
 
-    def memory(self, name: str, seconds: int) -> dict[str, str]:
-        """The definition of a set of clients, where one is needed."""
+    def client_set(self, name: str, seconds: int) -> dict[str, str]:
+        """Return the definition of a session affinity set, if this mode needs one."""
         ...
 
-    def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
-        """To this endpoint, which the client has from now on."""
+    def remember(self, client_set: str, protocol: int, target: Target) -> tuple[Rule, ...]:
+        """Return rules that record the client in `client_set` and send it to `target`."""
         ...
 
 
@@ -98,16 +98,16 @@ class _Nftables:
         pairs = ", ".join(f"{number} : {target.pair}" for number, target in enumerate(targets))
         return (f"meta l4proto {protocol} dnat ip to numgen random mod {len(targets)} map {{ {pairs} }}",)
 
-    def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:  # noqa: ARG002 - the sets know it
-        choices = ", ".join(f"{number} : goto {endpoint}" for number, (_, endpoint) in enumerate(known))
-        again = (f"ip saddr @{memory} goto {endpoint}" for memory, endpoint in known)
-        return *again, f"numgen random mod {len(known)} vmap {{ {choices} }}"
+    def route_by_affinity(self, endpoints: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:  # noqa: ARG002 - the sets know it
+        choices = ", ".join(f"{number} : goto {endpoint}" for number, (_, endpoint) in enumerate(endpoints))
+        sticky_rules = (f"ip saddr @{client_set} goto {endpoint}" for client_set, endpoint in endpoints)
+        return *sticky_rules, f"numgen random mod {len(endpoints)} vmap {{ {choices} }}"
 
-    def memory(self, name: str, seconds: int) -> dict[str, str]:
+    def client_set(self, name: str, seconds: int) -> dict[str, str]:
         return {name: f"type ipv4_addr; flags dynamic,timeout; timeout {seconds}s;"}
 
-    def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
-        return f"update @{memory} {{ ip saddr }}", *self.route(protocol, [target])
+    def remember(self, client_set: str, protocol: int, target: Target) -> tuple[Rule, ...]:
+        return f"update @{client_set} {{ ip saddr }}", *self.route(protocol, [target])
 
 
 class _Iptables:
@@ -122,22 +122,27 @@ class _Iptables:
         return *(f"-s {cidr} -g {chain}" for cidr in cluster_cidrs), f"-m addrtype --src-type LOCAL -g {chain}"
 
     def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
-        return *(f"-s {one} -g {chain}" for one in ranges), self.drop
+        return *(f"-s {cidr} -g {chain}" for cidr in ranges), self.drop
 
     def route(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
-        led = (f"-p {NAMES[protocol]} -j DNAT --to-destination {one.address}:{one.port}" for one in targets)
-        return tuple(f"{chance}{rule}" for chance, rule in zip(_chances(len(targets)), led, strict=True))
+        rules = (f"-p {NAMES[protocol]} -j DNAT --to-destination {target.address}:{target.port}" for target in targets)
+        return tuple(f"{chance}{rule}" for chance, rule in zip(_chances(len(targets)), rules, strict=True))
 
-    def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
-        again = (f"-m recent --name {memory} --rcheck --seconds {seconds} --reap -g {chain}" for memory, chain in known)
-        return *again, *(f"{chance}-g {chain}" for chance, (_, chain) in zip(_chances(len(known)), known, strict=True))
+    def route_by_affinity(self, endpoints: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
+        sticky_rules = (
+            f"-m recent --name {client_set} --rcheck --seconds {seconds} --reap -g {chain}"
+            for client_set, chain in endpoints
+        )
+        return *sticky_rules, *(
+            f"{chance}-g {chain}" for chance, (_, chain) in zip(_chances(len(endpoints)), endpoints, strict=True)
+        )
 
-    def memory(self, name: str, seconds: int) -> dict[str, str]:  # noqa: ARG002 - the rules make it
+    def client_set(self, name: str, seconds: int) -> dict[str, str]:  # noqa: ARG002 - the rules make it
         return {}
 
-    def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
+    def remember(self, client_set: str, protocol: int, target: Target) -> tuple[Rule, ...]:
         (rule,) = self.route(protocol, [target])
-        return (f"-m recent --name {memory} --set {rule}",)
+        return (f"-m recent --name {client_set} --set {rule}",)
 
 
 def _chances(count: int) -> list[str]:
@@ -153,9 +158,9 @@ class Builder:
     """Gathers the rules of one Service, port by port.
 
     Args:
-        affinity_s: how long a client stays with its endpoint; 0: not at all.
-        pods: of this node: they may be their own Service's client.
-        sources: who may use the load balancer; None: everybody.
+        affinity_s: the session affinity timeout; 0 turns affinity off.
+        pods: this node's pod CIDR. Endpoints in it need hairpin rules.
+        sources: the ranges that may use the load balancer; None allows all.
     """
 
     def __init__(
@@ -196,19 +201,19 @@ class Builder:
         *,
         strict: bool,
     ) -> None:
-        """A port whose clients go to this node's proxy. A Service without a selector may exist only for its routes."""
+        """Add a port that is routed to this node's mesh proxy. A Service without a selector may exist only for routes."""
         if not targets and self._service.spec.selector:
             return
-        here = [target for target in targets if self._is_here(target)]
+        local_targets = [target for target in targets if self._is_local(target)]
         chain = self._syntax.name("service", self._service.namespace, self._service.name, protocol, port.port)
         self._chains[chain] = self._syntax.route(protocol, [proxy])
-        self._targets.update((protocol, target.address, target.port) for target in (proxy, *here))
-        for target in here if strict else ():
+        self._targets.update((protocol, target.address, target.port) for target in (proxy, *local_targets))
+        for target in local_targets if strict else ():
             self._elements["strict", f"{target.address} . {protocol} . {target.port}"] = ""
         for address in addresses:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
 
-    def _is_here(self, target: Target) -> bool:
+    def _is_local(self, target: Target) -> bool:
         return ipaddress.IPv4Address(target.address) in self._pods
 
     def external_port(
@@ -222,7 +227,7 @@ class Builder:
         cluster_cidrs: Sequence[str],
         node_addresses: Iterable[str] = (),
     ) -> None:
-        """A port for clients outside. If `local` endpoints are given, they reach only these, and keep their address.
+        """Add a port for external clients. With `local`, they reach only those endpoints and keep their source IP.
 
         `node_addresses` act as load balancers on this port only: their other ports remain the host's.
         """
@@ -236,8 +241,8 @@ class Builder:
         if local is None:
             chain = self._chain("external", port, protocol, targets, before=())
         else:
-            everyone = self._chain("cluster", port, protocol, targets, before=())
-            inside = self._syntax.from_inside(cluster_cidrs, everyone)
+            cluster_chain = self._chain("cluster", port, protocol, targets, before=())
+            inside = self._syntax.from_inside(cluster_cidrs, cluster_chain)
             chain = self._chain("external", port, protocol, local, before=(*inside, self._syntax.keep_source))
         for address in addresses:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
@@ -249,7 +254,7 @@ class Builder:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
 
     def _firewalled(self, port: ServicePort, protocol: int, chain: str) -> str:
-        """The chain that admits only the clients that may use the load balancer."""
+        """Return the chain that admits only the clients that may use the load balancer."""
         if self._sources is None:
             return chain
         firewall = self._syntax.name("firewall", self._service.namespace, self._service.name, protocol, port.port)
@@ -267,17 +272,17 @@ class Builder:
             return chain
         for target in targets:
             self._targets.add((protocol, target.address, target.port))
-            if self._is_here(target):
+            if self._is_local(target):
                 self._elements["hairpin", f"{target.address} . {target.address}"] = ""
         if not self._affinity_s:
             self._chains[chain] = (*before, *syntax.route(protocol, targets))
             return chain
-        known = []
+        endpoints = []
         for target in targets:  # both forms of a port (cluster and external) share these
-            memory = syntax.name(AFFINITY_SET_PREFIX, *parts, target.address, target.port)
+            client_set = syntax.name(AFFINITY_SET_PREFIX, *parts, target.address, target.port)
             endpoint = syntax.name("endpoint", *parts, target.address, target.port)
-            self._sets |= syntax.memory(memory, self._affinity_s)
-            self._chains[endpoint] = syntax.remember(memory, protocol, target)
-            known.append((memory, endpoint))
-        self._chains[chain] = (*before, *syntax.route_by_affinity(known, self._affinity_s))
+            self._sets |= syntax.client_set(client_set, self._affinity_s)
+            self._chains[endpoint] = syntax.remember(client_set, protocol, target)
+            endpoints.append((client_set, endpoint))
+        self._chains[chain] = (*before, *syntax.route_by_affinity(endpoints, self._affinity_s))
         return chain

@@ -25,7 +25,7 @@ BUFFER = 1 << 20  # bytes the kernel may queue for us: a bulk change of 1,000 Se
 
 
 def open_sockets() -> tuple[socket.socket, socket.socket]:
-    """The routing and the nftables socket, in the calling thread's network namespace."""
+    """Open the routing and nftables notification sockets in the calling thread's network namespace."""
     kind = socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK
     routing = socket.socket(socket.AF_NETLINK, kind, socket.NETLINK_ROUTE)
     routing.bind((0, RTMGRP_LINK | RTMGRP_NEIGH | RTMGRP_IPV4_IFADDR | RTMGRP_IPV4_ROUTE))
@@ -37,7 +37,7 @@ def open_sockets() -> tuple[socket.socket, socket.socket]:
 
 
 def headers(data: bytes) -> Iterator[tuple[int, int]]:
-    """The type and the offset of each message in what one read gave."""
+    """Yield the type and offset of each netlink message in `data`."""
     offset = 0
     while offset + 16 <= len(data):
         length, kind = struct.unpack_from("=IH", data, offset)
@@ -65,7 +65,7 @@ def rules_changed(data: bytes) -> bool:
 
 
 class DriftWatch:
-    """Calls back, on the event loop, when it is worth looking at the links or at the rules."""
+    """Calls back on the event loop when the links or the rules may have drifted."""
 
     def __init__(
         self,
@@ -81,18 +81,18 @@ class DriftWatch:
         self._loop.add_reader(rules, self._read, rules, rules_changed, on_rules)
 
     @staticmethod
-    def _read(channel: socket.socket, matters: Callable[[bytes], bool], notify: Callable[[], None]) -> None:
-        found = False
+    def _read(channel: socket.socket, is_relevant: Callable[[bytes], bool], notify: Callable[[], None]) -> None:
+        changed = False
         try:
             while data := channel.recv(1 << 16):
-                found = found or matters(data)
+                changed = changed or is_relevant(data)
         except BlockingIOError:
             pass
         except OSError as error:
             if error.errno != errno.ENOBUFS:
                 raise
-            found = True
-        if found:
+            changed = True
+        if changed:
             notify()
 
     def close(self) -> None:

@@ -25,31 +25,31 @@ REQUEST, REPLY = 1, 2
 PROBES, PROBE_S = 2, 0.1  # a host of the same segment answers within a millisecond; the second is for a lost frame
 CONFLICT_RETRY_S = 0.3  # until an address that another host still has is asked for again
 REPEATS_S = (0.0, 0.2, 1.0, 2.0)  # announcements may be lost, or come before a switch has learnt the port
-BROADCAST, NOBODY = b"\xff" * 6, b"\0" * 6
+BROADCAST, ZERO_MAC = b"\xff" * 6, b"\0" * 6
 
 AssignAddress = Callable[[str], Awaitable[None]]
 
 
 def message(operation: int, mac: bytes, sender: str, target: str) -> bytes:
-    """A broadcast Ethernet frame with an ARP message."""
+    """Return a broadcast Ethernet frame with an ARP message."""
     ethernet = BROADCAST + mac + struct.pack(">H", ETH_P_ARP)
     header = struct.pack(">HHBBH", 1, 0x0800, 6, 4, operation)
-    return ethernet + header + mac + socket.inet_aton(sender) + NOBODY + socket.inet_aton(target)
+    return ethernet + header + mac + socket.inet_aton(sender) + ZERO_MAC + socket.inet_aton(target)
 
 
 def holder(frame: bytes) -> tuple[str, bytes]:
-    """The address that an ARP message claims, and the claimant's MAC; "" for any other message."""
+    """Return the address that an ARP message claims, and the claimant's MAC; "" for any other message."""
     if len(frame) < 42 or frame[12:20] != struct.pack(">HHHBB", ETH_P_ARP, 1, 0x0800, 6, 4):
         return "", b""
     return socket.inet_ntoa(frame[28:32]), frame[22:28]
 
 
 class Announcements:
-    """Takes and gives back addresses, on the event loop.
+    """Claims and releases addresses, on the event loop.
 
     Args:
-        take: give this host an address.
-        release: take it away again.
+        take: assigns an address to this host.
+        release: removes an address from this host.
     """
 
     def __init__(self, take: AssignAddress, release: AssignAddress) -> None:
@@ -61,32 +61,32 @@ class Announcements:
         self._mac = b""
         self._answered: set[str] = set()
 
-    def open(self, channel: socket.socket, held: Collection[str]) -> None:
-        """Begin, with a socket of `open_socket` and the addresses that an earlier run has taken."""
+    def open(self, channel: socket.socket, addresses: Collection[str]) -> None:
+        """Start listening on a socket from `open_socket`. `addresses` were assigned by an earlier run."""
         self._socket, self._mac = channel, channel.getsockname()[4]
-        self.held = set(held)
+        self.held = set(addresses)
         asyncio.get_running_loop().add_reader(channel, self._read, channel)
 
-    async def follow(self, wanted: Collection[str]) -> None:
+    async def follow(self, desired: Collection[str]) -> None:
         """Take these addresses as soon as they are free, and release all others."""
-        for address in [address for address in (*self._tasks, *self.held) if address not in wanted]:
+        for address in [address for address in (*self._tasks, *self.held) if address not in desired]:
             if task := self._tasks.pop(address, None):
                 await cancel_and_wait(task)
             if address in self.held:
                 self.held.discard(address)
                 await self._release(address)
                 log.info("stopped announcing address %s", address)
-        for address in wanted:
+        for address in desired:
             if address not in self._tasks:
-                self._tasks[address] = asyncio.create_task(self._have(address), name=f"announce {address}")
+                self._tasks[address] = asyncio.create_task(self._claim(address), name=f"announce {address}")
 
-    async def _have(self, address: str) -> None:
-        waits = False
+    async def _claim(self, address: str) -> None:
+        wait_logged = False
         while address not in self.held:
             if await self._is_taken(address):
-                if not waits:
+                if not wait_logged:
                     log.info("address %s is still announced by another host, waiting", address)
-                waits = True
+                wait_logged = True
                 await asyncio.sleep(CONFLICT_RETRY_S)
                 continue
             self.held.add(address)  # recorded first, so that a concurrent check of the links completes it
@@ -144,7 +144,7 @@ class Announcements:
 
 
 def open_socket(interface: str) -> socket.socket:
-    """For ARP on a link, in the calling thread's network namespace. Raises OSError."""
+    """Open an ARP socket on an interface, in the calling thread's network namespace. Raises OSError."""
     channel = socket.socket(
         socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.htons(ETH_P_ARP)
     )

@@ -41,25 +41,25 @@ class EndpointSliceCache:
         return changed
 
     def slices(self, service_key: str) -> tuple[EndpointSlice, ...]:
-        """A Service's slices, ordered by key."""
-        return tuple(piece for _, piece in sorted(self._by_service.get(service_key, {}).items()))
+        """Return a Service's slices, ordered by key."""
+        return tuple(endpoint_slice for _, endpoint_slice in sorted(self._by_service.get(service_key, {}).items()))
 
 
-def service_of(piece: EndpointSlice) -> str:
-    """The key of the Service that a slice belongs to, or ""."""
-    name = piece.metadata.labels.get(SERVICE_LABEL)
-    return f"{piece.namespace}/{name}" if name else ""
+def service_of(endpoint_slice: EndpointSlice) -> str:
+    """Return the key of the Service that a slice belongs to, or ""."""
+    name = endpoint_slice.metadata.labels.get(SERVICE_LABEL)
+    return f"{endpoint_slice.namespace}/{name}" if name else ""
 
 
-def _replace(held: dict[str, O], given: Mapping[str, O]) -> dict[str, O | None]:
-    """Make `held` equal `given`; return the previous values of the keys that changed."""
+def _replace(cache: dict[str, O], current: Mapping[str, O]) -> dict[str, O | None]:
+    """Update `cache` to equal `current`. Return the previous values of the keys that changed."""
     changed: dict[str, O | None] = {}
-    for key, item in given.items():
-        before = held.get(key)
+    for key, item in current.items():
+        before = cache.get(key)
         if before is not item:
             changed[key] = before
-            held[key] = item
-    if len(held) != len(given):
-        for key in [key for key in held if key not in given]:
-            changed[key] = held.pop(key)
+            cache[key] = item
+    if len(cache) != len(current):
+        for key in [key for key in cache if key not in current]:
+            changed[key] = cache.pop(key)
     return changed

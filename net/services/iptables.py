@@ -20,7 +20,7 @@ JUMPS = tuple(
     for hook in ("PREROUTING", "OUTPUT")
     for rule in (f"-j {SERVICES}", f"-m addrtype --dst-type LOCAL -j {NODE_PORTS}")
 )
-LOCK_S = 5  # others use iptables too, one at a time
+LOCK_S = 5  # how long to wait for the xtables lock
 
 
 def split_rules(rules: Rules) -> tuple[Rules, Rules]:
@@ -40,7 +40,7 @@ def commands(delta: Delta) -> tuple[str, ...]:
 
 
 def _dispatch(element: Element, value: str) -> str:
-    """The rule that leads to a port's chain, for an element of nftables' maps."""
+    """Return the rule that leads to a port's chain, for an element of nftables' maps."""
     container, key = element
     *address, protocol, port = key.split(" . ")
     name, where = NAMES[int(protocol)], f"-d {address[0]}/32 " if address else ""
@@ -48,11 +48,11 @@ def _dispatch(element: Element, value: str) -> str:
 
 
 class Iptables:
-    """The table as it should be. `commit` and `remove` are for a thread in the host's network namespace."""
+    """The desired iptables rules. Call `commit` and `repair` in a thread in the host's network namespace."""
 
     def __init__(self) -> None:
         self._table = RuleTable(commands)
-        self._complete = False  # whether the kernel has all of it
+        self._complete = False  # whether the kernel has the whole table
         self._seen: list[str] = []  # our lines as iptables prints them, after the last commit
 
     def apply(self, changes: Mapping[str, Rules]) -> tuple[str, ...]:
@@ -72,19 +72,19 @@ class Iptables:
             _restore(lines)
         else:
             self._write_all()
-        self._complete, self._seen = True, _saved()
+        self._complete, self._seen = True, _saved_lines()
 
     def repair(self) -> bool:
         """Rewrite everything if somebody else changed it; return whether that happened. Raises NetworkError."""
-        if not self._complete or _saved() == self._seen:
+        if not self._complete or _saved_lines() == self._seen:
             return False
         self._complete = False
         self.commit(())
         return True
 
     def _write_all(self) -> None:
-        wanted = self._table.chains
-        stale = [name for name in _present() if name not in wanted and name not in DISPATCH.values()]
+        desired = self._table.chains
+        stale = [name for name in _existing_chains() if name not in desired and name not in DISPATCH.values()]
         flushed = [f":{name} - [0:0]" for name in (*DISPATCH.values(), *stale)]
         _restore([*flushed, *self._table.everything(), *(f"-X {name}" for name in stale)])
         for jump in JUMPS:
@@ -94,7 +94,7 @@ class Iptables:
 
 def remove() -> None:
     """Remove everything, for a switch to another proxy mode."""
-    if chains := _present():
+    if chains := _existing_chains():
         jumps = [jump for jump in JUMPS if _run("iptables", "-t", "nat", "-C", *jump.split()).returncode == 0]
         _restore(
             [f":{name} - [0:0]" for name in chains]
@@ -103,27 +103,26 @@ def remove() -> None:
         )
 
 
-def _saved() -> list[str]:
-    """Every line of the table that has to do with us."""
+def _saved_lines() -> list[str]:
+    """Return the lines of `iptables-save` that mention our chains."""
     try:
         return [line for line in _run("iptables-save", "-t", "nat").stdout.splitlines() if "ST-" in line]
     except FileNotFoundError:
         return []
 
 
-def _present() -> list[str]:
-    """Our chains that exist."""
-    return [line.split()[0].removeprefix(":") for line in _saved() if line.startswith(":ST-")]
+def _existing_chains() -> list[str]:
+    return [line.split()[0].removeprefix(":") for line in _saved_lines() if line.startswith(":ST-")]
 
 
 def _restore(lines: Iterable[str]) -> None:
     text = "\n".join(("*nat", *lines, "COMMIT", ""))
     try:
-        done = _run("iptables-restore", "--noflush", "--wait", str(LOCK_S), script=text)
+        result = _run("iptables-restore", "--noflush", "--wait", str(LOCK_S), script=text)
     except FileNotFoundError:
         raise NetworkError("iptables is not installed: install it, or choose another --proxy-mode") from None
-    if done.returncode != 0:
-        raise NetworkError(f"iptables rejected the rules: {done.stderr.strip()[:300]}")
+    if result.returncode != 0:
+        raise NetworkError(f"iptables rejected the rules: {result.stderr.strip()[:300]}")
 
 
 def _run(*argv: str, script: str = "") -> subprocess.CompletedProcess[str]:

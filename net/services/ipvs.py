@@ -47,7 +47,7 @@ class Endpoints(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class IpvsState:
-    """A virtual server as the kernel has it; `abandoned` are endpoints that were seen without weight and without connections."""
+    """A virtual server in the kernel. `abandoned` endpoints have weight 0 and no active connections."""
 
     weights: dict[str, int]
     seconds: int
@@ -58,7 +58,7 @@ Servers = Mapping[VirtualServer, Endpoints]
 
 
 def is_there() -> bool:
-    """Whether this kernel has it, and ipvsadm is installed."""
+    """Whether the kernel supports IPVS and ipvsadm is installed."""
     try:
         subprocess.run(["modprobe", "ip_vs"], capture_output=True, check=False)
         return KERNEL.exists() and subprocess.run(["ipvsadm", "-Sn"], capture_output=True, check=False).returncode == 0
@@ -69,88 +69,88 @@ def is_there() -> bool:
 def servers_of(
     service: Service | None, slices: Collection[EndpointSlice], *, node_name: str, zone: str, dns_ip: str
 ) -> dict[VirtualServer, Endpoints]:
-    """The virtual servers of a Service: one for each of its addresses and ports."""
+    """Return the virtual servers of a Service: one for each of its addresses and ports."""
     if service is None or not is_proxied(service):
         return {}
-    found: dict[VirtualServer, Endpoints] = {}
+    servers: dict[VirtualServer, Endpoints] = {}
     for port in service.spec.ports:
         protocol = PROTOCOLS.get(port.protocol)
         targets = reached_inside(service, port, proxied(slices), node_name, zone)
         if protocol is None or not targets:
             continue
-        endpoints = Endpoints(tuple(f"{one.address}:{one.port}" for one in targets), affinity(service))
+        endpoints = Endpoints(tuple(f"{target.address}:{target.port}" for target in targets), affinity(service))
         for address in cluster_addresses(service, dns_ip):
-            found[VirtualServer(protocol, address, port.port)] = endpoints
-    return found
+            servers[VirtualServer(protocol, address, port.port)] = endpoints
+    return servers
 
 
 def split_rules(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
-    """The rules that stay with nftables: packets for virtual servers are accepted instead of being translated."""
-    own = [f"{one.address} . {one.protocol} . {one.port}" for one in servers]
-    led = {rules.elements.get(("services", key), "").removeprefix("goto ") for key in own}
+    """Return the rules that stay with nftables: packets for virtual servers are accepted instead of being translated."""
+    server_keys = [f"{server.address} . {server.protocol} . {server.port}" for server in servers]
+    replaced_chains = {rules.elements.get(("services", key), "").removeprefix("goto ") for key in server_keys}
     elements = {
-        element: value for element, value in rules.elements.items() if element not in {("services", key) for key in own}
+        element: value
+        for element, value in rules.elements.items()
+        if element not in {("services", key) for key in server_keys}
     }
-    chains = {name: lines for name, lines in rules.chains.items() if name not in led}
-    return Rules(chains, rules.sets, elements | {("virtual", key): "" for key in own}, rules.targets)
+    chains = {name: lines for name, lines in rules.chains.items() if name not in replaced_chains}
+    return Rules(chains, rules.sets, elements | {("virtual", key): "" for key in server_keys}, rules.targets)
 
 
-def next_state(server: VirtualServer, held: IpvsState | None, wanted: Endpoints | None) -> IpvsState | None:
-    """The kernel's next state: the desired endpoints, plus, with weight 0, those that may still have clients."""
+def next_state(server: VirtualServer, current: IpvsState | None, desired: Endpoints | None) -> IpvsState | None:
+    """Return the kernel's next state: the desired endpoints, plus, with weight 0, those that may still have clients."""
     weights = {}
-    if held is not None and server.protocol == TCP:
-        weights = {place: 0 for place in held.weights if place not in held.abandoned}
-    if wanted is None:
+    if current is not None and server.protocol == TCP:
+        weights = {endpoint: 0 for endpoint in current.weights if endpoint not in current.abandoned}
+    if desired is None:
         return IpvsState(weights, 0) if weights else None
-    return IpvsState(weights | dict.fromkeys(wanted.places, 1), wanted.seconds)
+    return IpvsState(weights | dict.fromkeys(desired.places, 1), desired.seconds)
 
 
 def commands(server: VirtualServer, old: IpvsState | None, new: IpvsState | None) -> Iterator[str]:
-    """The ipvsadm arguments that turn one state into the other."""
+    """Return the ipvsadm arguments that turn one state into the other."""
     if new is None:
         if old is not None:
             yield f"-D {server}"
         return
     if old is None or old.seconds != new.seconds:
-        stay = f" -p {new.seconds}" if new.seconds else ""
-        yield f"{'-A' if old is None else '-E'} {server} -s rr{stay}"
+        persistence = f" -p {new.seconds}" if new.seconds else ""
+        yield f"{'-A' if old is None else '-E'} {server} -s rr{persistence}"
     before = old.weights if old is not None else {}
-    for place, weight in sorted(new.weights.items(), key=lambda item: -item[1]):
+    for endpoint, weight in sorted(new.weights.items(), key=lambda item: -item[1]):
         # New ones first, so that there is always an endpoint.
-        if before.get(place) != weight:
-            yield f"{'-e' if place in before else '-a'} {server} -r {place} -m -w {weight}"
-    yield from (f"-d {server} -r {place}" for place in before if place not in new.weights)
+        if before.get(endpoint) != weight:
+            yield f"{'-e' if endpoint in before else '-a'} {server} -r {endpoint} -m -w {weight}"
+    yield from (f"-d {server} -r {endpoint}" for endpoint in before if endpoint not in new.weights)
 
 
 def parse(listing: str, service_cidr: str) -> dict[VirtualServer, IpvsState]:
-    """The virtual servers in the Services' range, from the output of `ipvsadm -Ln`."""
-    ours = ipaddress.ip_network(service_cidr)
-    found: dict[VirtualServer, IpvsState] = {}
-    held = IpvsState({}, 0)
+    """Return the virtual servers in the Services' range, from the output of `ipvsadm -Ln`."""
+    service_range = ipaddress.ip_network(service_cidr)
+    servers: dict[VirtualServer, IpvsState] = {}
+    state = IpvsState({}, 0)
     for line in listing.splitlines():
         match line.split():
-            case ["->", place, _, weight, active, _] if weight.isdigit():
-                held.weights[place] = int(weight)
+            case ["->", endpoint, _, weight, active, _] if weight.isdigit():
+                state.weights[endpoint] = int(weight)
                 if weight == active == "0":
-                    held.abandoned.add(place)
-            case [protocol, door, *flags]:
-                held = IpvsState({}, int(flags[flags.index("persistent") + 1]) if "persistent" in flags else 0)
-                address, _, port = door.rpartition(":")
-                if protocol in PROTOCOLS and ipaddress.ip_address(address.strip("[]")) in ours:
-                    found[VirtualServer(PROTOCOLS[protocol], address, int(port))] = held
-    return found
+                    state.abandoned.add(endpoint)
+            case [protocol, virtual_address, *flags]:
+                state = IpvsState({}, int(flags[flags.index("persistent") + 1]) if "persistent" in flags else 0)
+                address, _, port = virtual_address.rpartition(":")
+                if protocol in PROTOCOLS and ipaddress.ip_address(address.strip("[]")) in service_range:
+                    servers[VirtualServer(PROTOCOLS[protocol], address, int(port))] = state
+    return servers
 
 
 class Ipvs:
-    """The virtual servers of all Services as they should be. `commit` and `repair` are for a thread in the host's
-    network namespace.
-    """
+    """The desired virtual servers. Call `commit` and `repair` in a thread in the host's network namespace."""
 
     def __init__(self, service_cidr: str) -> None:
         self._service_cidr = service_cidr
         self._by_service: dict[str, Servers] = {}
         self._changed: set[VirtualServer] = set()
-        self._held: dict[VirtualServer, IpvsState] | None = None  # None: the kernel must be asked
+        self._applied: dict[VirtualServer, IpvsState] | None = None  # None: the kernel must be asked
 
     def apply(self, key: str, servers: Servers) -> None:
         """Update the virtual servers of one Service."""
@@ -160,30 +160,34 @@ class Ipvs:
 
     def commit(self) -> None:
         """Write the changed virtual servers. Raises NetworkError when ipvsadm refuses; the next commit compares all."""
-        if self._held is None:
+        if self._applied is None:
             self.repair()
         elif self._changed:
-            self._write(self._held, self._changed)
+            self._write(self._applied, self._changed)
 
     def repair(self) -> bool:
         """Reconcile the kernel and remove abandoned endpoints; return whether there was drift. Raises NetworkError."""
-        held = _read(self._service_cidr)
-        drifted = self._held is not None and held != self._held
-        self._write(held, set(held).union(*self._by_service.values()))
+        actual = _read(self._service_cidr)
+        drifted = self._applied is not None and actual != self._applied
+        self._write(actual, set(actual).union(*self._by_service.values()))
         return drifted
 
-    def _write(self, held: dict[VirtualServer, IpvsState], servers: Iterable[VirtualServer]) -> None:
-        wanted = {server: endpoints for own in self._by_service.values() for server, endpoints in own.items()}
-        self._held, self._changed = None, set()
+    def _write(self, actual: dict[VirtualServer, IpvsState], servers: Iterable[VirtualServer]) -> None:
+        desired = {
+            server: endpoints
+            for service_servers in self._by_service.values()
+            for server, endpoints in service_servers.items()
+        }
+        self._applied, self._changed = None, set()
         lines: list[str] = []
         for server in servers:
-            old = held.pop(server, None)
-            new = next_state(server, old, wanted.get(server))
+            old = actual.pop(server, None)
+            new = next_state(server, old, desired.get(server))
             lines += commands(server, old, new)
             if new is not None:
-                held[server] = new
+                actual[server] = new
         _restore(lines)
-        self._held = held
+        self._applied = actual
 
 
 def remove(service_cidr: str) -> None:
@@ -198,9 +202,9 @@ def _read(service_cidr: str) -> dict[VirtualServer, IpvsState]:
 
 def _restore(lines: Iterable[str]) -> None:
     if script := "\n".join(lines):
-        done = _run("ipvsadm", "-R", script=f"{script}\n")
-        if done.returncode != 0:
-            raise NetworkError(f"ipvsadm rejected the virtual servers: {done.stderr.strip()[:300]}")
+        result = _run("ipvsadm", "-R", script=f"{script}\n")
+        if result.returncode != 0:
+            raise NetworkError(f"ipvsadm rejected the virtual servers: {result.stderr.strip()[:300]}")
 
 
 def _run(*argv: str, script: str = "") -> subprocess.CompletedProcess[str]:

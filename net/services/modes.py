@@ -36,7 +36,7 @@ MODES: Final = ("nftables", "iptables", "ipvs", "userspace")
 
 
 def usable(mode: str) -> str:
-    """The mode that this host can have: not every kernel has IPVS."""
+    """Return `mode`, or nftables if `mode` is ipvs and this host lacks IPVS."""
     if mode == "ipvs" and not ipvs.is_there():
         log.warning(
             "IPVS is not available on this host (it needs the kernel module ip_vs and ipvsadm): falling back to "
@@ -56,7 +56,7 @@ class ServiceProxy:
         self._ipvs = Ipvs(host.service_cidr) if host.proxy_mode == "ipvs" else None
         self._userspace: Userspace | None = None
         self._pending: list[str] = []  # for iptables
-        self.mesh: Mapping[str, str] = {}  # the Services that are in it, and how
+        self.mesh: Mapping[str, str] = {}  # mesh mode by Service key
         self.node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = {}
         self._pod_cidr = ""
 
@@ -73,16 +73,16 @@ class ServiceProxy:
             await thread.run(ipvs.remove, self.host.service_cidr)
 
     def stop(self) -> None:
-        """What the kernel does goes on; what the agent does itself ends."""
+        """Close the userspace relays. Rules in the kernel keep working."""
         if self._userspace is not None:
             self._userspace.close()
 
     async def rules(self, keys: Iterable[str], services: EndpointSliceCache, zone: str) -> dict[str, Rules]:
-        """The table's rules for some Services as they are now; the part for iptables waits for `commit`."""
-        found = {}
+        """Return the nftables rules of these Services. Changes to iptables and IPVS wait for `commit`."""
+        by_service = {}
         for key in keys:
             service, slices = services.services.get(key), services.slices(key)
-            make = partial(
+            build_rules = partial(
                 rules_of,
                 service,
                 slices,
@@ -97,27 +97,29 @@ class ServiceProxy:
             )
             if self._userspace is not None:
                 await self._userspace.prepare(key, service, slices)
-                found[key] = make(through=partial(self._userspace.instead, key))
+                by_service[key] = build_rules(through=partial(self._userspace.instead, key))
             else:
-                found[key] = make()
+                by_service[key] = build_rules()
             # IPVS only gets the packets for the main range, so nftables translates the addresses of further ServiceCIDRs.
-            further = self._further_addresses(service)
-            if further:
-                elements = {**found[key].elements, **{("clusterips", address): "" for address in further}}
-                found[key] = replace(found[key], elements=elements)
+            extra_addresses = self._further_addresses(service)
+            if extra_addresses:
+                elements = {**by_service[key].elements, **{("clusterips", address): "" for address in extra_addresses}}
+                by_service[key] = replace(by_service[key], elements=elements)
             if self._ipvs is not None:
-                there = {"node_name": self.host.node_name, "zone": zone, "dns_ip": self.host.dns_ip}
-                servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh and not further else {}
+                location = {"node_name": self.host.node_name, "zone": zone, "dns_ip": self.host.dns_ip}
+                servers = (
+                    ipvs.servers_of(service, slices, **location) if key not in self.mesh and not extra_addresses else {}
+                )
                 self._ipvs.apply(key, servers)
-                found[key] = ipvs.split_rules(found[key], servers.keys())
+                by_service[key] = ipvs.split_rules(by_service[key], servers.keys())
         if self._iptables is not None:
-            parts = {key: iptables.split_rules(rules) for key, rules in found.items()}
+            parts = {key: iptables.split_rules(rules) for key, rules in by_service.items()}
             self._pending += self._iptables.apply({key: own for key, (own, _) in parts.items()})
             return {key: rest for key, (_, rest) in parts.items()}
-        return found
+        return by_service
 
     def _further_addresses(self, service: Service | None) -> list[str]:
-        """A Service's cluster IPs that come from a ServiceCIDR other than the main range."""
+        """Return a Service's cluster IPs that come from a ServiceCIDR other than the main range."""
         addresses = cluster_addresses(service, self.host.dns_ip) if service is not None else ()
         return [address for address in addresses if IPv4Address(address) not in self._service_range]
 
@@ -133,6 +135,6 @@ class ServiceProxy:
             await thread.run(self._iptables.commit, lines)
 
     async def repair(self, thread: NamespaceThread) -> bool:
-        """Repair what somebody else changed; return whether there was anything."""
+        """Undo external changes to iptables or IPVS. Return whether there were any."""
         table = self._iptables or self._ipvs
         return table is not None and await thread.run(table.repair)

@@ -68,7 +68,7 @@ def rules_of(
     meshed: str = "",
     node_endpoints: Collection[NodeEndpoint] = (),
 ) -> Rules:
-    """The rules of one Service.
+    """Return the rules of one Service.
 
     Args:
         service: None when it is gone; its slices then have no effect.
@@ -77,10 +77,10 @@ def rules_of(
         pod_cidr: this node's range: its pods may be their own Service's client (hairpin).
         cluster_cidrs: the ranges of all pods; for those, and for this host's own clients, externalTrafficPolicy means nothing.
         dns_ip: answered by the agent itself; a Service with this address is left to it.
-        zone: this node's, for endpoints that are meant for some zones' clients.
+        zone: this node's zone, for topology hints.
         syntax: the proxy mode whose rules to write.
-        through: where packets for a port's endpoints are sent instead.
-        meshed: how it is in the mesh, "" if it is not; its clients in the cluster then come to this node's proxy.
+        through: replaces a port's endpoints, for example with a userspace relay.
+        meshed: the Service's mesh mode, or "". Clients in the cluster reach a meshed Service through this node's proxy.
         node_endpoints: where this node's own addresses act as its load balancer.
     """
     if service is None or not is_proxied(service):
@@ -89,27 +89,29 @@ def rules_of(
     cluster_ips = cluster_addresses(service, dns_ip)
     proxy = Target(gateway(pod_cidr), OUTBOUND, local=True)
     external_ips = [ip for ip in spec.external_ips if is_ipv4(ip)]
-    balancers = [one for one in balancer_addresses(service) if one not in external_ips]
+    balancers = [address for address in balancer_addresses(service) if address not in external_ips]
     builder = Builder(service, affinity(service), ipaddress.IPv4Network(pod_cidr), source_ranges(service), syntax)
-    pieces = proxied(slices)
+    proxied_slices = proxied(slices)
     for port in spec.ports:
         protocol = PROTOCOLS.get(port.protocol)
         if protocol is None or not (0 < port.port < 65536 and 0 <= port.node_port < 65536):
             continue
-        everywhere = through(port, nearest(targets_of(port, pieces, node_name), node_name, zone))
-        inside = through(port, reached_inside(service, port, pieces, node_name, zone))
+        everywhere = through(port, nearest(targets_of(port, proxied_slices, node_name), node_name, zone))
+        inside = through(port, reached_inside(service, port, proxied_slices, node_name, zone))
         if meshed and port.protocol == "TCP":
             builder.meshed_port(port, protocol, cluster_ips, inside, proxy, strict=meshed == mesh.STRICT)
         else:
             builder.port(port, protocol, cluster_ips, inside)
-        own = [
+        node_addresses = [
             served.address for served in node_endpoints if (served.protocol, served.port) == (port.protocol, port.port)
         ]
-        if external_ips or balancers or own or port.node_port:
+        if external_ips or balancers or node_addresses or port.node_port:
             local = None
             if spec.external_traffic_policy == "Local":
-                local = through(port, targets_of(port, pieces, node_name, here=True))
-            builder.external_port(port, protocol, external_ips, balancers, everywhere, local, cluster_cidrs, own)
+                local = through(port, targets_of(port, proxied_slices, node_name, here=True))
+            builder.external_port(
+                port, protocol, external_ips, balancers, everywhere, local, cluster_cidrs, node_addresses
+            )
     return builder.rules()
 
 
@@ -120,12 +122,16 @@ def is_proxied(service: Service) -> bool:
 
 
 def proxied(slices: Iterable[EndpointSlice]) -> list[EndpointSlice]:
-    """The slices whose endpoints a Service's addresses lead to."""
-    return [piece for piece in slices if piece.address_type == "IPv4" and HEADLESS not in piece.metadata.labels]
+    """Return the IPv4 slices that are not headless."""
+    return [
+        endpoint_slice
+        for endpoint_slice in slices
+        if endpoint_slice.address_type == "IPv4" and HEADLESS not in endpoint_slice.metadata.labels
+    ]
 
 
 def cluster_addresses(service: Service, dns_ip: str) -> list[str]:
-    """The addresses that a Service has in the cluster, except the DNS server's."""
+    """Return a Service's IPv4 cluster IPs, except the DNS server's."""
     spec = service.spec
     return [ip for ip in (spec.cluster_ips or (spec.cluster_ip,)) if ip != dns_ip and is_ipv4(ip)]
 
@@ -133,55 +139,55 @@ def cluster_addresses(service: Service, dns_ip: str) -> list[str]:
 def reached_inside(
     service: Service, port: ServicePort, slices: Iterable[EndpointSlice], node_name: str, zone: str
 ) -> list[Target]:
-    """The endpoints that clients in the cluster are led to from here."""
+    """Return the endpoints for cluster-internal traffic from this node."""
     if service.spec.internal_traffic_policy == "Local":
         return targets_of(port, slices, node_name, here=True)
     return nearest(targets_of(port, slices, node_name), node_name, zone)
 
 
 def balancer_addresses(service: Service) -> list[str]:
-    """The addresses of a Service's load balancer that nodes serve: packets for one that is a proxy go to the proxy."""
+    """Return a Service's load balancer IPs, except those with ipMode Proxy, whose traffic must reach that proxy."""
     if service.spec.type != "LoadBalancer":
         return []
     ingress = service.status.load_balancer.ingress
-    return [one.ip for one in ingress if one.ip_mode != "Proxy" and is_ipv4(one.ip)]
+    return [entry.ip for entry in ingress if entry.ip_mode != "Proxy" and is_ipv4(entry.ip)]
 
 
 def source_ranges(service: Service) -> tuple[str, ...] | None:
-    """The disjoint ranges that may use a Service's load balancer; None: all."""
-    written = service.spec.load_balancer_source_ranges
-    if not written and (annotation := service.metadata.annotations.get(SOURCE_RANGES, "").strip()):
-        written = tuple(annotation.split(","))
-    if not written:
+    """Return the disjoint ranges that may use a Service's load balancer; None: all."""
+    configured = service.spec.load_balancer_source_ranges
+    if not configured and (annotation := service.metadata.annotations.get(SOURCE_RANGES, "").strip()):
+        configured = tuple(annotation.split(","))
+    if not configured:
         return None
-    found = []
-    for text in written:
+    networks = []
+    for text in configured:
         try:
-            found.append(ipaddress.IPv4Network(text.strip(), strict=False))
+            networks.append(ipaddress.IPv4Network(text.strip(), strict=False))
         except ValueError:
-            continue  # of the other family
-    ranges = tuple(str(one) for one in ipaddress.collapse_addresses(found))
+            continue  # IPv6
+    ranges = tuple(str(network) for network in ipaddress.collapse_addresses(networks))
     return None if ranges == ("0.0.0.0/0",) else ranges
 
 
 def targets_of(
     port: ServicePort, slices: Iterable[EndpointSlice], node_name: str, *, here: bool = False
 ) -> list[Target]:
-    """The endpoints that serve a port, sorted and without duplicates; `here`: of those on this node.
+    """Return a port's ready endpoints, sorted and unique. `here` limits them to this node.
 
-    Ready ones; if there are none, those that still serve: while they terminate (KEP-1669), so that a rollout's last moments
-    lose no connection, or on a node that is silent, though perhaps only its agent is.
+    If none is ready, return the serving endpoints. These are terminating (KEP-1669), so that the end of a rollout loses
+    no connection, or on an unresponsive node, where perhaps only the agent is down.
     """
     ready: set[Target] = set()
     serving: set[Target] = set()
-    for piece in slices:
+    for endpoint_slice in slices:
         numbers = {
             number
-            for target in piece.ports
+            for target in endpoint_slice.ports
             if (target.name, target.protocol) == (port.name, port.protocol)
             and 0 < (number := target.port or port.port) < 65536
         }
-        for endpoint in piece.endpoints:
+        for endpoint in endpoint_slice.endpoints:
             if here and endpoint.node_name != node_name:
                 continue
             into = ready if endpoint.conditions.ready is not False else serving
@@ -189,27 +195,30 @@ def targets_of(
                 continue
             hints = endpoint.hints or NO_HINTS
             zones, nodes = (
-                frozenset(one.name for one in hints.for_zones),
-                frozenset(one.name for one in hints.for_nodes),
+                frozenset(hint.name for hint in hints.for_zones),
+                frozenset(hint.name for hint in hints.for_nodes),
             )
             into.update(
                 Target(address, number, endpoint.node_name == node_name, zones, nodes)
-                for address in _first(endpoint)
+                for address in _first_address(endpoint)
                 for number in numbers
             )
     return sorted(ready or serving, key=lambda target: (ipaddress.IPv4Address(target.address), target.port))
 
 
 def nearest(targets: list[Target], node_name: str, zone: str) -> list[Target]:
-    """The endpoints that are meant for this node's clients, else those meant for its zone's; all while any has no hint."""
-    for place, meant in ((node_name, [one.nodes for one in targets]), (zone, [one.zones for one in targets])):
-        if place and all(meant) and any(place in places for places in meant):
-            return [target for target, places in zip(targets, meant, strict=True) if place in places]
+    """Filter endpoints by node hints, or else by zone hints. Hints apply only if every endpoint has them."""
+    for place, hints in (
+        (node_name, [target.nodes for target in targets]),
+        (zone, [target.zones for target in targets]),
+    ):
+        if place and all(hints) and any(place in places for places in hints):
+            return [target for target, places in zip(targets, hints, strict=True) if place in places]
     return targets
 
 
 def host_port_rules(pod_uid: str, address: str, ports: Iterable[ContainerPort]) -> Rules:
-    """The rules that lead from ports of this host to a pod on it. Clients keep their address: answers pass this host anyway."""
+    """Return the rules for a pod's host ports. The source IP is preserved, because replies pass this host anyway."""
     chains: dict[str, tuple[Rule, ...]] = {}
     elements: dict[Element, str] = {}
     targets = set()
@@ -228,8 +237,8 @@ def host_port_rules(pod_uid: str, address: str, ports: Iterable[ContainerPort]) 
     return Rules(chains, {}, elements, frozenset(targets))
 
 
-def _first(endpoint: Endpoint) -> tuple[str, ...]:
-    """The address that consumers use (EndpointSlice API: the first), if it is one."""
+def _first_address(endpoint: Endpoint) -> tuple[str, ...]:
+    """Return the address that consumers use (EndpointSlice API: the first), if it is one."""
     return tuple(address for address in endpoint.addresses[:1] if is_ipv4(address))
 
 

@@ -21,11 +21,11 @@ from net.services.rules import affinity, targets_of
 from steersman.types import EndpointSlice, Service
 from steersman.types.core import ServicePort
 
-CONNECT_S = 1.0  # an endpoint that does not answer by then is passed over
+CONNECT_TIMEOUT_S = 1.0  # then the next endpoint is tried
 CHUNK = 1 << 16
 IP_FREEBIND = 15  # missing in the socket module
 
-Place = tuple[str, str, int]  # a Service's key, protocol and port
+RelayKey = tuple[str, str, int]  # a Service's key, protocol and port
 
 
 @dataclass(slots=True)
@@ -40,27 +40,27 @@ class Relay:
     connect: Connect = connected
 
     def choices(self, client: str) -> list[Address]:
-        """The endpoints in the order in which they are tried."""
+        """Return the endpoints in the order in which they are tried."""
         endpoints = self.endpoints
-        held = (self.sticky or {}).get(client)
-        if held in endpoints:
-            return [held]
+        previous = (self.sticky or {}).get(client)
+        if previous in endpoints:
+            return [previous]
         first = next(self.count) % len(endpoints) if endpoints else 0
         return endpoints[first:] + endpoints[:first]
 
     def choose(self, client: str) -> Address | None:
         """Pick an endpoint for a datagram client."""
-        found = next(iter(self.choices(client)), None)
-        if found is not None and self.sticky is not None:
-            self.sticky[client] = found
-        return found
+        endpoint = next(iter(self.choices(client)), None)
+        if endpoint is not None and self.sticky is not None:
+            self.sticky[client] = endpoint
+        return endpoint
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Join a client's connection to one of an endpoint."""
+        """Relay a TCP connection to the first endpoint that accepts it."""
         client = writer.get_extra_info("peername")[0]
         for endpoint in self.choices(client):
             try:
-                async with asyncio.timeout(CONNECT_S):
+                async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     channel = await self.connect(socket.SOCK_STREAM, endpoint)
             except (OSError, TimeoutError):
                 continue
@@ -68,12 +68,12 @@ class Relay:
                 self.sticky[client] = endpoint
             answers, requests = await asyncio.open_connection(sock=channel)
             with contextlib.closing(requests):
-                await asyncio.gather(_pass_on(reader, requests), _pass_on(answers, writer))
+                await asyncio.gather(_copy(reader, requests), _copy(answers, writer))
             break
         writer.close()
 
 
-async def _pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with contextlib.suppress(OSError):
         while data := await reader.read(CHUNK):
             writer.write(data)
@@ -87,36 +87,36 @@ class Userspace:
     def __init__(self, thread: NamespaceThread, address: str) -> None:
         self._thread = thread
         self._address = address
-        self._relays: dict[Place, Relay] = {}
+        self._relays: dict[RelayKey, Relay] = {}
 
     async def prepare(self, key: str, service: Service | None, slices: Iterable[EndpointSlice]) -> None:
         """Listen on every port of a Service, and stop listening on those that it no longer has."""
-        pieces, wanted = tuple(slices), set[Place]()
+        all_slices, desired = tuple(slices), set[RelayKey]()
         for port in service.spec.ports if service is not None else ():
-            place = key, port.protocol, port.port
-            found = targets_of(port, pieces, "")
-            if port.protocol not in ("TCP", "UDP") or not found:
+            relay_key = key, port.protocol, port.port
+            targets = targets_of(port, all_slices, "")
+            if port.protocol not in ("TCP", "UDP") or not targets:
                 continue
-            wanted.add(place)
-            relay = self._relays.get(place) or await self._open(place)
-            relay.endpoints = [(target.address, target.port) for target in found]
+            desired.add(relay_key)
+            relay = self._relays.get(relay_key) or await self._open(relay_key)
+            relay.endpoints = [(target.address, target.port) for target in targets]
             if service is None or not affinity(service):
                 relay.sticky = None
             elif relay.sticky is None:
                 relay.sticky = {}
-        for place in [place for place in self._relays if place[0] == key and place not in wanted]:
-            self._close(self._relays.pop(place))
+        for relay_key in [relay_key for relay_key in self._relays if relay_key[0] == key and relay_key not in desired]:
+            self._close(self._relays.pop(relay_key))
 
     def instead(self, key: str, port: ServicePort, targets: list[Target]) -> list[Target]:
-        """The relay of a port in the place of its endpoints."""
+        """Return a port's relay as its only target, or `targets` if the port has no relay."""
         relay = self._relays.get((key, port.protocol, port.port))
         return [Target(self._address, relay.port, local=True)] if relay is not None else targets
 
-    async def _open(self, place: Place) -> Relay:
-        _, protocol, _ = place
+    async def _open(self, relay_key: RelayKey) -> Relay:
+        _, protocol, _ = relay_key
         loop = asyncio.get_running_loop()
         channel = await self._thread.run(_listen, self._address, protocol)
-        relay = self._relays[place] = Relay(channel.getsockname()[1], connect=self._connect)
+        relay = self._relays[relay_key] = Relay(channel.getsockname()[1], connect=self._connect)
         if protocol == "UDP":
             relay.server, _ = await loop.create_datagram_endpoint(
                 lambda: Datagrams(relay.choose, lambda endpoint: endpoint in relay.endpoints, self._connect),
@@ -127,7 +127,7 @@ class Userspace:
         return relay
 
     async def _connect(self, kind: int, endpoint: Address) -> socket.socket:
-        """From the host's network namespace. Raises OSError."""
+        """Connect from the host's network namespace. Raises OSError."""
         kind |= socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         return await connect(await self._thread.run(socket.socket, socket.AF_INET, kind), endpoint)
 
@@ -137,7 +137,7 @@ class Userspace:
             relay.server.close()
 
     def close(self) -> None:
-        """End all."""
+        """Close all relays."""
         for relay in self._relays.values():
             self._close(relay)
         self._relays.clear()

@@ -74,11 +74,11 @@ def test_a_pod_more_is_an_element_more():
     table.apply(policies.update(first))
     table.apply(policies.attach("uid-web", "10.244.1.5"))
     peers = {**first.peers, "default/b": make_peer("b", "10.244.3.1", app="front")}
-    policies.doubtful = False
+    policies.needs_review = False
     (command,) = table.apply(policies.update(PolicyView(first.policies, first.pods, peers, first.namespaces))).commands
     assert command.startswith("add element ip steersman pods-default/app_front")
     assert command.endswith("{ 10.244.3.1 }")
-    assert not policies.doubtful, "a pod that comes forbids nothing"
+    assert not policies.needs_review, "a pod that comes forbids nothing"
     assert any(name.startswith("ports-TCP/http") and key == "10.244.1.5 . 8080" for name, key in table.elements)
 
 
@@ -126,9 +126,9 @@ def test_open_connections_are_looked_at_only_when_one_may_be_forbidden_now():
     policies.attach("uid-web", "10.244.1.5")
 
     def looks(rules, **labels):
-        policies.doubtful = False
+        policies.needs_review = False
         policies.update(view(rules, [make_pod("web", **labels)]))
-        return policies.doubtful
+        return policies.needs_review
 
     assert not looks([]), "a new namespace"
     assert not looks([], app="a"), "no policy"
