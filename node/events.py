@@ -50,8 +50,8 @@ class EventRecorder:
             "resourceVersion": pod.metadata.resource_version,
         }
         if container:
-            added = any(one.name == container for one in pod.spec.ephemeral_containers)
-            kind = "ephemeralContainers" if added else "initContainers" if init else "containers"
+            ephemeral = any(spec.name == container for spec in pod.spec.ephemeral_containers)
+            kind = "ephemeralContainers" if ephemeral else "initContainers" if init else "containers"
             reference["fieldPath"] = f"spec.{kind}{{{container}}}"
         self._record(reference, pod.namespace, reason, message, warning=warning)
 
@@ -68,11 +68,11 @@ class EventRecorder:
         key = (reference["kind"], reference["uid"], reference.get("fieldPath", ""), reason, message)
         when = self._clock.now()
         now = rfc3339(when)
-        seen = self._seen.get(key)
-        if seen is None:
+        series = self._seen.get(key)
+        if series is None:
             self._stamp = max(self._stamp + 1, nanoseconds(when))
-            seen = self._seen[key] = _EventSeries(f"{reference['name']}.{self._stamp:016x}", now, 0)
-        seen.count += 1
+            series = self._seen[key] = _EventSeries(f"{reference['name']}.{self._stamp:016x}", now, 0)
+        series.count += 1
         self._seen.move_to_end(key)
         if len(self._seen) > CACHE_SIZE:
             self._seen.popitem(last=False)
@@ -81,7 +81,7 @@ class EventRecorder:
                 {
                     "apiVersion": "v1",
                     "kind": "Event",
-                    "metadata": {"name": seen.name, "namespace": namespace},
+                    "metadata": {"name": series.name, "namespace": namespace},
                     "involvedObject": reference,
                     "reason": reason,
                     "message": message[:1024],  # the API's limit
@@ -89,9 +89,9 @@ class EventRecorder:
                     "source": {"component": COMPONENT, "host": self._node},
                     "reportingComponent": COMPONENT,
                     "reportingInstance": self._node,
-                    "firstTimestamp": seen.first,
+                    "firstTimestamp": series.first,
                     "lastTimestamp": now,
-                    "count": seen.count,
+                    "count": series.count,
                 }
             )
         )

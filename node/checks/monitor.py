@@ -57,13 +57,13 @@ class HostMonitor:
 
     def report(self, findings: list[Finding]) -> None:
         """Log new problems, and record an event for every problem."""
-        found = problems(findings)
-        failing = sorted({finding.check for finding in found})
+        failures = problems(findings)
+        failing = sorted({finding.check for finding in failures})
         if failing != self._failing:
             self._events.node(
                 HOST_CHECKED, f"Host checks failed: {', '.join(failing)}" if failing else "Host checks passed"
             )
-        for finding in found:
+        for finding in failures:
             if finding.check not in (self._failing or ()):
                 log.log(
                     logging.ERROR if finding.status == Status.ERROR else logging.WARNING,

@@ -66,7 +66,7 @@ class IdentityFile:
         self._path = data_dir / "identity.json"
 
     def load(self) -> Identity | None:
-        """The identity, or None when the node has not joined yet (or the file is torn)."""
+        """Return the identity, or None when the node has not joined yet (or the file is torn)."""
         try:
             return msgspec.json.decode(self._path.read_bytes(), type=Identity)
         except (FileNotFoundError, msgspec.MsgspecError):
@@ -78,7 +78,7 @@ class IdentityFile:
 
 
 def split_address(address: str) -> tuple[str, int]:
-    """ "host:port" in its parts. Raises ValueError."""
+    """Split "host:port" into its parts. Raises ValueError."""
     host, _, port = address.rpartition(":")
     if not host or not port.isdigit():
         raise ValueError(f"{address!r} is not HOST:PORT")
@@ -86,7 +86,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def server_chain(host: str, port: int) -> list[bytes]:
-    """The DER certificates that a TLS server presents, without verifying them."""
+    """Return the DER certificates that a TLS server presents, without verifying them."""
     import socket  # noqa: PLC0415 - needed once in a node's life
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -107,24 +107,24 @@ def server_chain(host: str, port: int) -> list[bytes]:
 
 
 def pinned(chain: list[bytes], ca_hash: str) -> bytes:
-    """The CA certificate (PEM) of a chain that has the pinned hash.
+    """Return the certificate (PEM) in a chain that has the pinned hash.
 
     Raises:
-        JoinError: none has; the server is not the cluster that the token is for.
+        JoinError: no certificate matches, so the server does not belong to the token's cluster.
     """
-    wanted = ca_hash.removeprefix("sha256:").lower()
+    expected = ca_hash.removeprefix("sha256:").lower()
     for der in chain:
-        if hashlib.sha256(der).hexdigest() == wanted:
+        if hashlib.sha256(der).hexdigest() == expected:
             return ssl.DER_cert_to_PEM_cert(der).encode()
     raise JoinError(
-        f"no certificate in the server's chain has the SHA-256 hash {wanted}: either --ca-hash is wrong (`steer "
+        f"no certificate in the server's chain has the SHA-256 hash {expected}: either --ca-hash is wrong (`steer "
         "token create` prints the correct value) or a different server is listening at this address",
         final=True,
     )
 
 
 def new_key(node_name: str) -> tuple[bytes, bytes]:
-    """A fresh private key and a certificate request for it, PEM."""
+    """Return a fresh private key and a certificate request for it, PEM."""
     from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import ec  # noqa: PLC0415
 
@@ -135,7 +135,7 @@ def new_key(node_name: str) -> tuple[bytes, bytes]:
 
 
 def certificate_request(key: bytes, node_name: str) -> bytes:
-    """A PKCS#10 request for a key that `new_key` made, PEM."""
+    """Return a PKCS#10 request for a key that `new_key` made, PEM."""
     from cryptography import x509  # noqa: PLC0415 - a large import that only joining and renewing need
     from cryptography.hazmat.primitives import hashes, serialization  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import ec  # noqa: PLC0415
@@ -149,7 +149,7 @@ def certificate_request(key: bytes, node_name: str) -> bytes:
 
 
 def life(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:
-    """A PEM certificate's validity period."""
+    """Return a PEM certificate's validity period."""
     from cryptography import x509  # noqa: PLC0415
 
     parsed = x509.load_pem_x509_certificate(certificate)
@@ -157,7 +157,7 @@ def life(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:
 
 
 def renewal_due(certificate: bytes, now: dt.datetime) -> float:
-    """Seconds until half of the certificate's life is over; 0: it already is."""
+    """Return the seconds until half of the certificate's validity has passed, or 0 if it already has."""
     begins, ends = life(certificate)
     return max(0.0, (begins + (ends - begins) / 2 - now).total_seconds())
 
@@ -166,7 +166,7 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
     """Join through one member.
 
     Raises:
-        JoinError: it refused, or it is not there.
+        JoinError: the member refused, or is unavailable.
     """
     host, port = split_address(server)
     port += BOOTSTRAP_PORT_OFFSET
@@ -178,7 +178,7 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
     key, request = await asyncio.to_thread(new_key, node_name)
     async with grpc.aio.secure_channel(joined(host, port), grpc.ssl_channel_credentials(ca)) as channel:
         try:
-            answer = await node_pb2_grpc.NodeBootstrapStub(channel).Join(
+            response = await node_pb2_grpc.NodeBootstrapStub(channel).Join(
                 node_pb2.JoinRequest(token=token, node_name=node_name, csr_pem=request), timeout=JOIN_TIMEOUT_S
             )
         except grpc.aio.AioRpcError as error:
@@ -186,11 +186,11 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
             raise JoinError(
                 f"{server} rejected the node: {problem.message}", final=problem.reason in REFUSALS
             ) from error
-    return Identity(answer.certificate_pem, key, answer.ca_pem or ca, tuple(answer.members) or (server,))
+    return Identity(response.certificate_pem, key, response.ca_pem or ca, tuple(response.members) or (server,))
 
 
 async def renew(identity: Identity, channel: grpc.aio.Channel, node_name: str) -> Identity:
-    """A certificate for the next key, asked for with the old certificate.
+    """Request a certificate for the next key, authenticating with the old certificate.
 
     Raises:
         JoinError: it was refused.
@@ -198,14 +198,14 @@ async def renew(identity: Identity, channel: grpc.aio.Channel, node_name: str) -
     key = identity.next_key or new_key(node_name)[0]
     request = node_pb2.RenewRequest(csr_pem=certificate_request(key, node_name))
     try:
-        answer = await node_pb2_grpc.NodeGatewayStub(channel).Renew(request, timeout=JOIN_TIMEOUT_S)
+        response = await node_pb2_grpc.NodeGatewayStub(channel).Renew(request, timeout=JOIN_TIMEOUT_S)
     except grpc.aio.AioRpcError as error:
         raise JoinError(f"certificate renewal failed: {ApiError.from_rpc(error).message}") from error
-    return _renewed(identity, key, answer)
+    return _renewed(identity, key, response)
 
 
 async def renew_expired(identity: Identity, server: str, node_name: str) -> Identity:
-    """A new certificate from one member, for a node that proves that it holds its last key.
+    """Return a new certificate from one member, for a node that proves that it holds its last key.
 
     Raises:
         JoinError: the member refused, or is unavailable.
@@ -219,7 +219,7 @@ async def renew_expired(identity: Identity, server: str, node_name: str) -> Iden
                 certificate_pem=identity.certificate, csr_pem=certificate_request(key, node_name)
             )
             try:
-                answer = await node_pb2_grpc.NodeBootstrapStub(channel).RenewExpired(request, timeout=JOIN_TIMEOUT_S)
+                response = await node_pb2_grpc.NodeBootstrapStub(channel).RenewExpired(request, timeout=JOIN_TIMEOUT_S)
             except grpc.aio.AioRpcError as error:
                 problem = ApiError.from_rpc(error)
                 if error.code() is grpc.StatusCode.UNIMPLEMENTED:
@@ -229,15 +229,15 @@ async def renew_expired(identity: Identity, server: str, node_name: str) -> Iden
                 else:
                     raise JoinError(f"the node's certificate has expired: {problem.message}") from error
             else:
-                return _renewed(identity, key, answer)
+                return _renewed(identity, key, response)
     raise JoinError(refusal, final=True)
 
 
-def _renewed(identity: Identity, key: bytes, answer: node_pb2.JoinResponse) -> Identity:
-    members = tuple(answer.members) or identity.members
-    ca = answer.ca_pem or identity.ca
+def _renewed(identity: Identity, key: bytes, response: node_pb2.JoinResponse) -> Identity:
+    members = tuple(response.members) or identity.members
+    ca = response.ca_pem or identity.ca
     former = tuple(known for known in known_hashes(identity) if known not in _hashes(ca))
-    return Identity(answer.certificate_pem, key, ca, members, former_cas=former)
+    return Identity(response.certificate_pem, key, ca, members, former_cas=former)
 
 
 def _hashes(cas: bytes) -> list[str]:
@@ -246,7 +246,7 @@ def _hashes(cas: bytes) -> list[str]:
 
 
 def known_hashes(identity: Identity) -> list[str]:
-    """The hashes of every CA that the node's cluster has had, beginning with the one that signs."""
+    """Return the hashes of every CA that the node's cluster has had, beginning with the one that signs."""
     return [*_hashes(identity.ca), *identity.former_cas]
 
 

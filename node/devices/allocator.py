@@ -116,7 +116,7 @@ class DeviceAllocator:
     async def _allocate(self, user: DeviceUser, container: str, resource: str, count: int) -> None:
         connection = self._connection(resource)
         healthy = [device for device, listed in connection.devices.items() if listed.healthy]
-        in_use = {device for other in self.users() for device in selection.held(other.local.devices, resource)}
+        in_use = {device for other in self.users() for device in selection.allocated(other.local.devices, resource)}
         options = selection.candidates(user.pod, user.local.devices, container, resource, healthy, in_use)
         available = [*options.reusable, *options.free]
         if len(available) < count:

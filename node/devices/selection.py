@@ -23,7 +23,7 @@ class Candidates(NamedTuple):
 
 
 def requested(container: Container) -> dict[str, int]:
-    """The extended resources that a container asks for. The API ensures that their requests equal their limits."""
+    """Return the extended resources that a container asks for. The API ensures that their requests equal their limits."""
     limits = container.resources.limits
     amounts = {name: quantity.amount(name, amount) for name, amount in limits.items() if "/" in name}
     return {name: amount for name, amount in sorted(amounts.items()) if amount > 0}
@@ -33,8 +33,8 @@ def asks_for_devices(pod: Pod) -> bool:
     return any(requested(container) for container in (*pod.spec.init_containers, *pod.spec.containers))
 
 
-def held(devices: PodDevices, resource: str, containers: Iterable[str] | None = None) -> list[str]:
-    """The devices of a resource that a pod's containers have: all its containers, or the named ones."""
+def allocated(devices: PodDevices, resource: str, containers: Iterable[str] | None = None) -> list[str]:
+    """Return the devices of a resource that a pod's containers have: all its containers, or the named ones."""
     allocations = (devices.get(name, {}).get(resource) for name in (devices if containers is None else containers))
     return [device for allocation in allocations if allocation is not None for device in allocation.health]
 
@@ -42,10 +42,10 @@ def held(devices: PodDevices, resource: str, containers: Iterable[str] | None = 
 def candidates(
     pod: Pod, devices: PodDevices, container: str, resource: str, healthy: Sequence[str], in_use: Collection[str]
 ) -> Candidates:
-    """The devices to choose from. `in_use` are those of all the node's pods, including this pod."""
+    """Return the devices to choose from. `in_use` are those of all the node's pods, including this pod."""
     concurrent = _concurrent_with(pod, container)
-    usable = set(healthy) - set(held(devices, resource, concurrent))
-    own = dict.fromkeys(held(devices, resource, [container, *devices]))
+    usable = set(healthy) - set(allocated(devices, resource, concurrent))
+    own = dict.fromkeys(allocated(devices, resource, [container, *devices]))
     return Candidates(
         reusable=[device for device in own if device in usable],
         free=[device for device in healthy if device not in in_use],
@@ -53,7 +53,9 @@ def candidates(
 
 
 def _concurrent_with(pod: Pod, container: str) -> list[str]:
-    """The other containers that can run at the same time. An init container ends before the next container starts."""
+    """Return the other containers that can run at the same time. An init container ends before the next container
+    starts.
+    """
     names = [spec.name for spec in (*pod.spec.init_containers, *pod.spec.containers)]
     ends_first = {init.name for init in pod.spec.init_containers if init.restart_policy != "Always"}
     position = names.index(container)

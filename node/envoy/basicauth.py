@@ -27,13 +27,13 @@ CACHE_SIZE: Final = 10_000
 
 
 def question(auth: BasicAuth) -> str:
-    """The path by which Envoy asks about a route's users."""
+    """Return the path that Envoy requests to check a password for this route."""
     query = {"realm": auth.realm or "Authentication Required"} | ({"by_user": "1"} if auth.by_user else {})
     return f"/{auth.secret}?{urlencode(query)}"
 
 
 def stored_password(secret: Secret, user: str, *, by_user: bool) -> str:
-    """A user's password as stored in the Secret; "": there is no such user."""
+    """Return a user's password hash from the Secret, or "" for an unknown user."""
     if by_user:
         return _text(secret.data.get(user, ""))
     lines = (line.partition(":") for line in _text(secret.data.get("auth", "")).splitlines())
@@ -59,8 +59,8 @@ class BasicAuthServer:
 
     def __init__(self, secret: Callable[[str], Secret | None]) -> None:
         self._secret = secret
-        self._right: set[tuple[str, str]] = set()  # password and its stored form
-        self._one = asyncio.Lock()  # libcrypt has a single result buffer
+        self._verified: set[tuple[str, str]] = set()  # password and its stored form
+        self._hash_lock = asyncio.Lock()  # libcrypt has a single result buffer
         self._runner: web.ServerRunner | None = None
 
     async def start(self, folder: Path) -> None:
@@ -79,24 +79,24 @@ class BasicAuthServer:
         query = parse_qs(request.query_string)
         if self._secret(request.path.strip("/")) is None:
             return web.Response(status=503, headers={"x-secret-missing": "true"})
-        if await self._may(
+        if await self._authenticate(
             request.path.strip("/"), request.headers.get("authorization", ""), by_user="by_user" in query
         ):
             return web.Response()
         realm = query.get("realm", [""])[0].replace('"', "'")
         return web.Response(status=401, headers={"WWW-Authenticate": f'Basic realm="{realm}"'})
 
-    async def _may(self, key: str, header: str, *, by_user: bool) -> bool:
-        secret, given = self._secret(key), credentials(header)
-        if secret is None or given is None:
+    async def _authenticate(self, key: str, header: str, *, by_user: bool) -> bool:
+        secret, login = self._secret(key), credentials(header)
+        if secret is None or login is None:
             return False
-        user, password = given
-        held = stored_password(secret, user, by_user=by_user)
-        if not held or (password, held) in self._right:
-            return bool(held)
-        async with self._one:
-            right = bool(await in_thread(matches, password, held))
-        if right:
-            self._right = self._right if len(self._right) < CACHE_SIZE else set()
-            self._right.add((password, held))
-        return right
+        user, password = login
+        password_hash = stored_password(secret, user, by_user=by_user)
+        if not password_hash or (password, password_hash) in self._verified:
+            return bool(password_hash)
+        async with self._hash_lock:
+            valid = bool(await in_thread(matches, password, password_hash))
+        if valid:
+            self._verified = self._verified if len(self._verified) < CACHE_SIZE else set()
+            self._verified.add((password, password_hash))
+        return valid

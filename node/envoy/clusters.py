@@ -16,30 +16,29 @@ from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, BackendTLS
 
 NOWHERE: Final = "nowhere"  # no cluster has this name
-PASSWORDS: Final = "passwords"  # the agent's server that checks them
+PASSWORDS: Final = "passwords"  # the agent's password check server
 # Servers close idle connections, some after 5 s. A request sent just then is lost, so close them earlier.
 IDLE_S: Final = 4.0
-CIRCUIT_BREAKER_LIMIT: Final = (
-    1 << 30
-)  # Envoy's own bounds of 1,024 connections and requests would refuse what a node can carry
+# Envoy's default of 1,024 connections and requests is far below a node's capacity.
+CIRCUIT_BREAKER_LIMIT: Final = 1 << 30
 MAX_HEADERS: Final = 1000  # of a request or response; nginx limits only their size
 HTTP2: Final = frozenset(("kubernetes.io/h2c", "h2c", "grpc", "http2"))
 TLS: Final = frozenset(("https", "kubernetes.io/wss", "grpcs", "tls"))
 
 
 def cluster_name(backend: Backend) -> str:
-    """ "namespace/service:port", and a suffix that distinguishes clusters for the same port."""
+    """Return "namespace/service:port", with a suffix if the backend has settings that need a separate cluster."""
     if not backend.service and not backend.address:
         return NOWHERE
     plain = plain_of(backend)
-    where = f"{backend.service}:{backend.port}" if backend.service else backend.address
+    base_name = f"{backend.service}:{backend.port}" if backend.service else backend.address
     if plain == Backend(service=backend.service, port=backend.port, address=backend.address):
-        return where
-    return f"{where}#{hashlib.blake2b(plain.encode(), digest_size=4).hexdigest()}"
+        return base_name
+    return f"{base_name}#{hashlib.blake2b(plain.encode(), digest_size=4).hexdigest()}"
 
 
 def plain_of(backend: Backend) -> Backend:
-    """A backend without its route-specific settings."""
+    """Return a backend without its route-specific settings."""
     return Backend(
         service=backend.service,
         port=backend.port,
@@ -56,13 +55,13 @@ def plain_of(backend: Backend) -> Backend:
 
 
 def port_of(service: Service | None, port: str) -> ServicePort | None:
-    """A Service's port by number or name."""
+    """Return a Service's port by number or name."""
     ports = service.spec.ports if service is not None else ()
-    return next((one for one in ports if port in (str(one.port), one.name)), None)
+    return next((candidate for candidate in ports if port in (str(candidate.port), candidate.name)), None)
 
 
 def endpoints_name(backend: Backend) -> str:
-    """The name of the resource that lists a cluster's endpoints."""
+    """Return the name of the resource that lists a cluster's endpoints."""
     target = Backend(
         service=backend.service,
         port=backend.port,
@@ -75,7 +74,7 @@ def endpoints_name(backend: Backend) -> str:
 
 
 def external_target(backend: Backend, service: Service | None) -> tuple[str, int] | None:
-    """The host and port of an address or an ExternalName. None: the backend has the endpoints of a Service."""
+    """Return the host and port of an address or an ExternalName. None: the backend has the endpoints of a Service."""
     if backend.address:
         host, _, number = backend.address.rpartition(":")
         return host.strip("[]"), int(number)
@@ -87,31 +86,31 @@ def external_target(backend: Backend, service: Service | None) -> tuple[str, int
 
 
 def cluster(backend: Backend, service: Service | None) -> cluster_pb2.Cluster:
-    """How a backend is reached. A Service that is not there has no endpoints."""
+    """Build the cluster for a backend. A missing Service gives a cluster without endpoints."""
     port = port_of(service, backend.port)
-    spoken = (port.app_protocol if port is not None else None) or ""
-    tls = backend.tls or (BackendTLS() if spoken in TLS else None)
-    two = backend.protocol == "http2" or (backend.protocol in ("", "client") and spoken in HTTP2)
-    made = cluster_pb2.Cluster(
+    app_protocol = (port.app_protocol if port is not None else None) or ""
+    tls = backend.tls or (BackendTLS() if app_protocol in TLS else None)
+    http2 = backend.protocol == "http2" or (backend.protocol in ("", "client") and app_protocol in HTTP2)
+    config = cluster_pb2.Cluster(
         name=cluster_name(backend),
         connect_timeout=duration(backend.connect_timeout),
         lb_policy=cluster_pb2.Cluster.RING_HASH if backend.sticky else cluster_pb2.Cluster.ROUND_ROBIN,
         circuit_breakers=_unbounded(),
         typed_extension_protocol_options={
             "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": packed(
-                _http(two=two, as_client=backend.protocol == "client" and spoken not in HTTP2)
+                _http(http2=http2, as_client=backend.protocol == "client" and app_protocol not in HTTP2)
             )
         },
-        transport_socket=_tls(tls, backend, two=two) if tls is not None else None,
+        transport_socket=_tls(tls, backend, http2=http2) if tls is not None else None,
     )
-    made.type = cluster_pb2.Cluster.EDS
-    made.eds_cluster_config.eds_config.CopyFrom(from_agent())
-    made.eds_cluster_config.service_name = endpoints_name(backend)
-    return made
+    config.type = cluster_pb2.Cluster.EDS
+    config.eds_cluster_config.eds_config.CopyFrom(from_agent())
+    config.eds_cluster_config.service_name = endpoints_name(backend)
+    return config
 
 
 def passwords(socket: Path) -> cluster_pb2.Cluster:
-    """The cluster for the agent's password checks."""
+    """Return the cluster for the agent's password checks."""
     pipe = core_pb2.Address(pipe=core_pb2.Pipe(path=str(socket)))
     endpoint = endpoint_pb2.LbEndpoint(endpoint=endpoint_pb2.Endpoint(address=pipe))
     localities = [endpoint_pb2.LocalityLbEndpoints(lb_endpoints=[endpoint])]
@@ -128,14 +127,14 @@ def passwords(socket: Path) -> cluster_pb2.Cluster:
 def assignment(
     name: str, addresses: list[tuple[str, int]], secured: Container[str] = ()
 ) -> endpoint_pb2.ClusterLoadAssignment:
-    """`secured`: the addresses that the mesh reaches by TLS."""
+    """Build a cluster's endpoint list. The mesh reaches the addresses in `secured` over TLS."""
     endpoints = [
         endpoint_pb2.LbEndpoint(endpoint=endpoint_pb2.Endpoint(address=address(host, port))) for host, port in addresses
     ]
-    for one, (host, _) in zip(endpoints, addresses, strict=True):
+    for lb_endpoint, (host, _) in zip(endpoints, addresses, strict=True):
         if host in secured:
-            one.endpoint.hostname = host
-            one.metadata.filter_metadata["envoy.transport_socket_match"].update(
+            lb_endpoint.endpoint.hostname = host
+            lb_endpoint.metadata.filter_metadata["envoy.transport_socket_match"].update(
                 {"mesh": True, "socket": "mesh", "address": host}
             )
     localities = [endpoint_pb2.LocalityLbEndpoints(lb_endpoints=endpoints)] if endpoints else []
@@ -143,14 +142,14 @@ def assignment(
 
 
 def _unbounded() -> cluster_pb2.CircuitBreakers:
-    many = UInt32Value(value=CIRCUIT_BREAKER_LIMIT)
+    limit = UInt32Value(value=CIRCUIT_BREAKER_LIMIT)
     bounds = cluster_pb2.CircuitBreakers.Thresholds(
-        max_connections=many, max_pending_requests=many, max_requests=many, max_retries=many
+        max_connections=limit, max_pending_requests=limit, max_requests=limit, max_retries=limit
     )
     return cluster_pb2.CircuitBreakers(thresholds=[bounds])
 
 
-def _http(*, two: bool, as_client: bool) -> upstream_http_pb2.HttpProtocolOptions:
+def _http(*, http2: bool, as_client: bool) -> upstream_http_pb2.HttpProtocolOptions:
     common = core_pb2.HttpProtocolOptions(
         idle_timeout=duration(IDLE_S), max_headers_count=UInt32Value(value=MAX_HEADERS)
     )
@@ -166,24 +165,24 @@ def _http(*, two: bool, as_client: bool) -> upstream_http_pb2.HttpProtocolOption
     return upstream_http_pb2.HttpProtocolOptions(
         common_http_protocol_options=common,
         explicit_http_config=explicit(http2_protocol_options=core_pb2.Http2ProtocolOptions())
-        if two
+        if http2
         else explicit(http_protocol_options=core_pb2.Http1ProtocolOptions()),
     )
 
 
-def _tls(tls: BackendTLS, backend: Backend, *, two: bool) -> core_pb2.TransportSocket:
-    common = tls_pb2.CommonTlsContext(alpn_protocols=["h2"] if two else ["http/1.1"])
+def _tls(tls: BackendTLS, backend: Backend, *, http2: bool) -> core_pb2.TransportSocket:
+    common = tls_pb2.CommonTlsContext(alpn_protocols=["h2"] if http2 else ["http/1.1"])
     if tls.certificate:
         common.tls_certificate_sds_secret_configs.add(name=f"certificate/{tls.certificate}", sds_config=from_agent())
     if tls.verified:
         common.validation_context_sds_secret_config.name = authorities_name(tls)
         common.validation_context_sds_secret_config.sds_config.CopyFrom(from_agent())
-    context = tls_pb2.UpstreamTlsContext(common_tls_context=common, sni=tls.hostname or _name_of(backend))
+    context = tls_pb2.UpstreamTlsContext(common_tls_context=common, sni=tls.hostname or _default_server_name(backend))
     return core_pb2.TransportSocket(name="envoy.transport_sockets.tls", typed_config=packed(context))
 
 
-def _name_of(backend: Backend) -> str:
-    """The server name to ask for when none is configured."""
+def _default_server_name(backend: Backend) -> str:
+    """Return the server name to ask for when none is configured."""
     if backend.address:
         return backend.address.rpartition(":")[0]
     namespace, _, name = backend.service.partition("/")
@@ -191,13 +190,13 @@ def _name_of(backend: Backend) -> str:
 
 
 def authorities_name(tls: BackendTLS) -> str:
-    """The name of the secret with the CAs that a backend's certificate must come from."""
+    """Return the name of the secret with the CAs that a backend's certificate must come from."""
     backend_tls = BackendTLS(hostname=tls.hostname, authorities=tls.authorities, names=tls.names)
     return f"authorities/{hashlib.blake2b(backend_tls.encode(), digest_size=8).hexdigest()}"
 
 
 def expected_names(tls: BackendTLS) -> list[tls_pb2.SubjectAltNameMatcher]:
-    """The names that a backend's certificate may have."""
+    """Return the names that a backend's certificate may have."""
     kinds = {"DNS": tls_pb2.SubjectAltNameMatcher.DNS, "URI": tls_pb2.SubjectAltNameMatcher.URI}
     return [
         tls_pb2.SubjectAltNameMatcher(san_type=kinds[kind], matcher=matcher_pb2.StringMatcher(exact=value))

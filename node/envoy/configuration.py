@@ -1,8 +1,7 @@
-"""Envoy's whole configuration, rebuilt only where something changed.
+"""Builds Envoy's whole configuration incrementally.
 
-An input is never edited: a new one takes its place. So what was made from an object is kept with it,
-and made again when the object is replaced. With 1,000 hosts a change costs one host, and one pass over the others to join
-them.
+Input objects are immutable, so each resource is cached with its inputs and rebuilt only when an input is replaced. With
+1,000 hosts, a change costs one host's rebuild and one pass to join all hosts.
 """
 
 from __future__ import annotations
@@ -32,11 +31,11 @@ OnRefusedRule = Callable[[str, str, Sequence[Route]], None]
 
 @dataclass(frozen=True, slots=True)
 class Inputs:
-    """What the control plane said, by kind and key.
+    """The objects from the control plane that the configuration is built from, by key.
 
     Attributes:
         slices: the EndpointSlices of a Service, by its key.
-        member: this node in the mesh; None: it takes no part.
+        member: this node's mesh settings, or None if it is not in the mesh.
         traces: the collectors that receive request traces.
         resolve: the allowed addresses for a backend's host and port.
     """
@@ -56,49 +55,49 @@ class Memo:
     """A cache of results, with the inputs that they were made from."""
 
     def __init__(self) -> None:
-        self._made: dict[Any, tuple[tuple[Any, ...], Any]] = {}
+        self._entries: dict[Any, tuple[tuple[Any, ...], Any]] = {}
         self._used: set[Any] = set()
 
     def get(self, key: Any, sources: tuple[Any, ...], make: Callable[[], T]) -> T | None:
-        """The cached result for a key and these same objects, or else the result of `make`.
+        """Return the cached result for a key and these same objects, or else the result of `make`.
 
         When that fails, the previous result stays (None if there is none), so one bad object does not affect the
         others.
         """
         self._used.add(key)
-        held = self._made.get(key)
+        entry = self._entries.get(key)
         if (
-            held is None
-            or len(held[0]) != len(sources)
-            or any(a is not b for a, b in zip(held[0], sources, strict=True))
+            entry is None
+            or len(entry[0]) != len(sources)
+            or any(a is not b for a, b in zip(entry[0], sources, strict=True))
         ):
-            made: T | None = held[1] if held is not None else None
+            value: T | None = entry[1] if entry is not None else None
             try:
-                made = make()
+                value = make()
             except Exception:
                 log.exception("cannot build the Envoy resource %s from the control plane's configuration", key)
-            held = self._made[key] = sources, made
-        found: T | None = held[1]
-        return found
+            entry = self._entries[key] = sources, value
+        result: T | None = entry[1]
+        return result
 
     def previous(self, key: Any) -> Any:
-        """The last result for a key, whatever it was made from."""
-        return self._made.get(key, ((), None))[1]
+        """Return the last result for a key, whatever it was made from."""
+        return self._entries.get(key, ((), None))[1]
 
     def forget(self) -> None:
         """Drop the entries that were not used since the last call."""
-        if len(self._used) != len(self._made):
-            self._made = {key: self._made[key] for key in self._used}
+        if len(self._used) != len(self._entries):
+            self._entries = {key: self._entries[key] for key in self._used}
         self._used = set()
 
 
 class Configuration:
-    """Makes snapshots.
+    """Builds configuration snapshots.
 
     Args:
-        own: the certificate for names without one.
-        folder: of log and sockets.
-        refused: is called with each rule that Envoy refuses, why, and its routes.
+        own: the default certificate, for server names that have no other.
+        folder: the directory of the access log and the sockets.
+        refused: called with the key, the reason and the routes of each rule that Envoy rejects.
         listen: the address of the listeners.
     """
 
@@ -106,43 +105,43 @@ class Configuration:
         self.trials: Trials[hosts.Part] = Trials(self._part_refused)
         self._offered: dict[str, Mapping[str, hosts.Part]] = {}  # by table
         self._refused = refused
-        self._own = own
+        self._default_certificate = own
         self._folder = folder
         self._listen = listen
         self._memo = Memo()
 
     def snapshot(self, inputs: Inputs) -> Snapshot:
-        """Everything as it should be now."""
+        """Return the complete desired configuration."""
         ports, tables = inputs.ports.ports, _hosts(inputs)
         meshed = mesh.ports(inputs.member, inputs.services, tables) if inputs.member is not None else ()
         tables |= self._default_hosts(meshed, tables, inputs)
         names = dict.fromkeys((*_tables(ports), *(port.table for port in meshed if port.table)))
         backends: dict[Backend, None] = {}
         self._offered = {}
-        route_tables = _made([(name, self._table(name, tables.get(name, ()), backends)) for name in names])
+        route_tables = _drop_failed([(name, self._table(name, tables.get(name, ()), backends)) for name in names])
         backends |= dict.fromkeys(backend for port in ports for chain in port.chains for backend in chain.backends)
         backends |= dict.fromkeys(port.backend for port in meshed if not port.table)
         backends |= dict.fromkeys(inputs.traces.backends())
-        named = {clusters.cluster_name(one): one for one in backends if one.service or one.address}
-        found: dict[str, dict[str, Resource]] = {
-            CLUSTERS: _made([(clusters.PASSWORDS, self._passwords()), *self._clusters(named, inputs)]),
-            ENDPOINTS: _made(self._endpoints(named.values(), inputs)),
-            SECRETS: _made(self._secrets(ports, named.values(), inputs)),
-            LISTENERS: _made(
+        named = {clusters.cluster_name(backend): backend for backend in backends if backend.service or backend.address}
+        resources: dict[str, dict[str, Resource]] = {
+            CLUSTERS: _drop_failed([(clusters.PASSWORDS, self._passwords()), *self._clusters(named, inputs)]),
+            ENDPOINTS: _drop_failed(self._endpoints(named.values(), inputs)),
+            SECRETS: _drop_failed(self._secrets(ports, named.values(), inputs)),
+            LISTENERS: _drop_failed(
                 (f"{port.protocol.lower()}-{port.number}", self._listener(port, inputs.traces.cluster))
                 for port in ports
             ),
             ROUTES: route_tables,
         }
         if inputs.member is not None:
-            self._join(inputs.member, meshed, inputs.traces, found)
+            self._add_mesh_resources(inputs.member, meshed, inputs.traces, resources)
         self._memo.forget()
-        return found
+        return resources
 
     def _default_hosts(
         self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], inputs: Inputs
     ) -> dict[str, list[ProxyHost]]:
-        """The default routes of mesh ports that have no routes attached."""
+        """Return the default routes of mesh ports that have no routes attached."""
         defaults = {}
         for port in meshed:
             if port.table and port.table not in tables:
@@ -152,7 +151,7 @@ class Configuration:
         return defaults
 
     def _parts(self, host: ProxyHost) -> dict[str, hosts.Part]:
-        """A host's parts. A part whose routes are unchanged stays the same object, as `Trials` requires."""
+        """Return a host's parts. A part whose routes are unchanged stays the same object, as `Trials` requires."""
 
         def build() -> dict[str, hosts.Part]:
             previous: dict[str, hosts.Part] = self._memo.previous(("parts", host.key)) or {}
@@ -175,16 +174,16 @@ class Configuration:
         self._refused(key, reason, members)
 
     def _table(self, name: str, members: Sequence[ProxyHost], backends: dict[Backend, None]) -> Resource | None:
-        """A table of routes. The backends of the routes are added to `backends`."""
-        wanted = [self._parts(host) for host in members]
-        every_part = {key: part for parts in wanted for key, part in parts.items()}
+        """Return a table of routes. The backends of the routes are added to `backends`."""
+        parts_by_host = [self._parts(host) for host in members]
+        every_part = {key: part for parts in parts_by_host for key, part in parts.items()}
         chosen = self.trials.choose(name, every_part)
         if len(chosen) < len(every_part):
             missing = {key: part for key, part in every_part.items() if key not in chosen and part.restricts_access}
             chosen |= self.trials.choose(name, {key + hosts.STAND_IN: part.stand_in for key, part in missing.items()})
         self._offered[name] = every_part
         bodies = []
-        for host, parts in zip(members, wanted, strict=True):
+        for host, parts in zip(members, parts_by_host, strict=True):
             offered = {key: part for key in parts if (part := chosen.get(key) or chosen.get(key + hosts.STAND_IN))}
             body = self._memo.get(("host", host.key), (host, *offered.values()), partial(hosts.merge, host, offered))
             bodies.append(body or b"")
@@ -194,28 +193,30 @@ class Configuration:
             self.trials.offer(name, table.version, chosen)
         return table
 
-    def _join(
+    def _add_mesh_resources(
         self,
         member: Member,
         meshed: tuple[MeshPort, ...],
         traces: Collectors,
-        found: dict[str, dict[str, Resource]],
+        resources: dict[str, dict[str, Resource]],
     ) -> None:
         """Add the extra resources that the mesh needs."""
-        here = member.bridge, member.authority
+        identity = member.bridge, member.authority
         outbound = self._memo.get(
-            (mesh.OUT, here, meshed, traces), (), lambda: resource(mesh.outbound(member, meshed, traces))
+            (mesh.OUT, identity, meshed, traces), (), lambda: resource(mesh.outbound(member, meshed, traces))
         )
-        inbound = self._memo.get((mesh.IN, here), (), lambda: resource(mesh.inbound(member)))
-        found[LISTENERS] |= _made([(mesh.OUT, outbound), (mesh.IN, inbound)])
-        found[CLUSTERS] |= _made([(mesh.IN, self._memo.get("passing on", (), lambda: resource(mesh.passing_on())))])
+        inbound = self._memo.get((mesh.IN, identity), (), lambda: resource(mesh.inbound(member)))
+        resources[LISTENERS] |= _drop_failed([(mesh.OUT, outbound), (mesh.IN, inbound)])
+        resources[CLUSTERS] |= _drop_failed(
+            [(mesh.IN, self._memo.get("passing on", (), lambda: resource(mesh.passing_on())))]
+        )
         for name, pair in mesh.identities(member):
-            made = self._memo.get(
+            secret = self._memo.get(
                 ("identity", name, pair),
                 (),
                 lambda name=name, pair=pair: resource(secrets.certificate(name, pair)),  # type: ignore[misc]
             )
-            found[SECRETS] |= _made([(name, made)])
+            resources[SECRETS] |= _drop_failed([(name, secret)])
 
     def _passwords(self) -> Resource | None:
         return self._memo.get("passwords", (), lambda: resource(clusters.passwords(self._folder / basicauth.SOCKET)))
@@ -234,42 +235,44 @@ class Configuration:
                 member: Member | None = member,
                 local: tuple[str, ...] = local,
             ) -> Resource:
-                made = clusters.cluster(clusters.plain_of(backend), service)
+                cluster = clusters.cluster(clusters.plain_of(backend), service)
                 return resource(
-                    mesh.join(made, service, member, local) if member is not None and service is not None else made
+                    mesh.join(cluster, service, member, local)
+                    if member is not None and service is not None
+                    else cluster
                 )
 
             yield name, self._memo.get(("cluster", name, local), (service, authority), make)
 
     def _local_endpoints(self, backend: Backend, member: Member, inputs: Inputs) -> tuple[str, ...]:
-        pieces = tuple(inputs.slices(backend.service))
+        slices = tuple(inputs.slices(backend.service))
         key = "local endpoints", backend.service, member.pod_cidr
-        return self._memo.get(key, pieces, partial(mesh.local_endpoints, pieces, member)) or ()
+        return self._memo.get(key, slices, partial(mesh.local_endpoints, slices, member)) or ()
 
     def _endpoints(self, backends: Iterable[Backend], inputs: Inputs) -> Iterator[tuple[str, Resource | None]]:
         member = inputs.member
-        for name, one in {clusters.endpoints_name(one): one for one in backends}.items():
-            service, pieces = inputs.services.get(one.service), tuple(inputs.slices(one.service))
-            if (target := clusters.external_target(one, service)) is not None:
-                yield name, self._external_endpoints(name, inputs.resolve(one, *target), target[1])
+        for name, backend in {clusters.endpoints_name(backend): backend for backend in backends}.items():
+            service, slices = inputs.services.get(backend.service), tuple(inputs.slices(backend.service))
+            if (target := clusters.external_target(backend, service)) is not None:
+                yield name, self._external_endpoints(name, inputs.resolve(backend, *target), target[1])
                 continue
-            secured = member.secured if member is not None and one.service in member.modes else NO_RANGES
+            secured = member.secured if member is not None and backend.service in member.modes else NO_RANGES
 
             def make(
                 name: str = name,
-                one: Backend = one,
+                backend: Backend = backend,
                 service: Service | None = service,
-                pieces: tuple[EndpointSlice, ...] = pieces,
+                slices: tuple[EndpointSlice, ...] = slices,
                 secured: Ranges = secured,
             ) -> Resource:
-                found = (
-                    endpoints.near(service, one.port, pieces, member.node, member.zone)
-                    if one.near and member is not None
-                    else endpoints.addresses(service, one.port, pieces, one.hostname)
+                addresses = (
+                    endpoints.near(service, backend.port, slices, member.node, member.zone)
+                    if backend.near and member is not None
+                    else endpoints.addresses(service, backend.port, slices, backend.hostname)
                 )
-                return resource(clusters.assignment(name, found, secured))
+                return resource(clusters.assignment(name, addresses, secured))
 
-            yield name, self._memo.get(("endpoints", name), (service, secured, *pieces), make)
+            yield name, self._memo.get(("endpoints", name), (service, secured, *slices), make)
 
     def _external_endpoints(self, name: str, addresses: Iterable[str], port: int) -> Resource | None:
         places = [(address, port) for address in addresses]
@@ -289,9 +292,11 @@ class Configuration:
     ) -> Iterator[tuple[str, Resource | None]]:
         yield (
             listeners.OWN_CERTIFICATE,
-            self._memo.get("own", (), lambda: resource(secrets.certificate(listeners.OWN_CERTIFICATE, self._own))),
+            self._memo.get(
+                "own", (), lambda: resource(secrets.certificate(listeners.OWN_CERTIFICATE, self._default_certificate))
+            ),
         )
-        contexts = {one.tls for one in backends if one.tls is not None}
+        contexts = {backend.tls for backend in backends if backend.tls is not None}
         names = {name for port in ports for chain in port.chains for name in chain.certificates}
         for key in names | {tls.certificate for tls in contexts if tls.certificate}:
             yield f"certificate/{key}", self._certificate(key, inputs.secrets.get(key))
@@ -304,7 +309,9 @@ class Configuration:
 
     def _certificate(self, key: str, secret: Secret | None) -> Resource | None:
         def make() -> Resource:
-            return resource(secrets.certificate(f"certificate/{key}", secrets.pair_of(secret) or self._own))
+            return resource(
+                secrets.certificate(f"certificate/{key}", secrets.pair_of(secret) or self._default_certificate)
+            )
 
         return self._memo.get(("certificate", key), (secret,), make)
 
@@ -312,32 +319,36 @@ class Configuration:
         name = clusters.authorities_name(tls)
         holders = _holders(tls.authorities, inputs)
         return self._memo.get(
-            ("authorities", name), holders, lambda: resource(secrets.authorities(name, tls, holders, self._own))
+            ("authorities", name),
+            holders,
+            lambda: resource(secrets.authorities(name, tls, holders, self._default_certificate)),
         )
 
     def _client_authorities(self, validation: ClientValidation, inputs: Inputs) -> Resource | None:
         holders = _holders(validation.authorities, inputs)
         return self._memo.get(
-            validation, holders, lambda: resource(secrets.client_authorities(validation, holders, self._own))
+            validation,
+            holders,
+            lambda: resource(secrets.client_authorities(validation, holders, self._default_certificate)),
         )
 
 
 def _holders(authorities: Iterable[str], inputs: Inputs) -> tuple[Secret | ConfigMap | None, ...]:
-    """The objects with CA certificates, from their names "Kind/namespace/name"."""
+    """Return the objects with CA certificates, from their names "Kind/namespace/name"."""
     kinds: Mapping[str, Mapping[str, Any]] = {"Secret": inputs.secrets, "ConfigMap": inputs.config_maps}
     return tuple(kinds[kind].get(key) for kind, _, key in (authority.partition("/") for authority in authorities))
 
 
-def _made(found: Iterable[tuple[str, Resource | None]]) -> dict[str, Resource]:
-    """Without what could not be made."""
-    return {name: made for name, made in found if made is not None}
+def _drop_failed(resources: Iterable[tuple[str, Resource | None]]) -> dict[str, Resource]:
+    """Return the resources by name, without those that could not be built."""
+    return {name: built for name, built in resources if built is not None}
 
 
 def _hosts(inputs: Inputs) -> dict[str, list[ProxyHost]]:
-    """The hosts by table."""
+    """Return the hosts by table."""
     tables: dict[str, list[ProxyHost]] = {}
     for key in inputs.ports.hosts:
-        if (host := inputs.hosts.get(key)) is not None:  # else it is on its way
+        if (host := inputs.hosts.get(key)) is not None:  # otherwise it has not arrived yet
             tables.setdefault(host.namespace, []).append(host)
     return tables
 

@@ -42,29 +42,29 @@ UNBOUNDED: Final = (1 << 32) - 1
 
 @cache
 def all_filters() -> tuple[http_connection_manager_pb2.HttpFilter, ...]:
-    """In their order. All but the last are off where a route does not configure them."""
+    """Return all HTTP filters in order. All but the router are disabled unless a route configures them."""
     return tuple(_all_filters())
 
 
 def _all_filters() -> Iterator[http_connection_manager_pb2.HttpFilter]:
-    made = http_connection_manager_pb2.HttpFilter
-    yield made(name=CORS, typed_config=packed(cors_pb2.Cors()), disabled=True)
-    yield made(name=ADDRESSES, typed_config=packed(rbac_filter_pb2.RBAC()), disabled=True)
+    http_filter = http_connection_manager_pb2.HttpFilter
+    yield http_filter(name=CORS, typed_config=packed(cors_pb2.Cors()), disabled=True)
+    yield http_filter(name=ADDRESSES, typed_config=packed(rbac_filter_pb2.RBAC()), disabled=True)
     limit = local_ratelimit_pb2.LocalRateLimit(stat_prefix="limits")
-    yield made(name=LIMITS, typed_config=packed(limit), disabled=True)
+    yield http_filter(name=LIMITS, typed_config=packed(limit), disabled=True)
     counted = extension("envoy.extensions.filters.http.ext_proc.v3.ExternalProcessor", connections.COUNTED)
-    yield made(name=CONNECTIONS, typed_config=counted, disabled=True)
-    yield made(name=SCRIPT, typed_config=routescript.filter_config(), disabled=True)
+    yield http_filter(name=CONNECTIONS, typed_config=counted, disabled=True)
+    yield http_filter(name=SCRIPT, typed_config=routescript.filter_config(), disabled=True)
     chain = extension("envoy.extensions.filters.http.filter_chain.v3.FilterChainConfig")
-    yield made(name=BODY_SIZE, typed_config=chain, disabled=True)
+    yield http_filter(name=BODY_SIZE, typed_config=chain, disabled=True)
     sessions = extension("envoy.extensions.filters.http.stateful_session.v3.StatefulSession")
-    yield made(name=SESSIONS, typed_config=sessions, disabled=True)
-    yield made(name=ROUTER, typed_config=packed(router_pb2.Router(suppress_envoy_headers=True)))
+    yield http_filter(name=SESSIONS, typed_config=sessions, disabled=True)
+    yield http_filter(name=ROUTER, typed_config=packed(router_pb2.Router(suppress_envoy_headers=True)))
 
 
 def mesh_filters() -> Iterator[http_connection_manager_pb2.HttpFilter]:
-    """Those that requests between pods may need: less for each of many ports."""
-    yield from (one for one in all_filters() if one.name in (CORS, ROUTER))
+    """Yield only the filters that mesh traffic may need, because every Service port has its own copy."""
+    yield from (http_filter for http_filter in all_filters() if http_filter.name in (CORS, ROUTER))
 
 
 def cors(policy: CrossOrigin) -> Packed:
@@ -89,7 +89,7 @@ def _origin(origin: str) -> matcher_pb2.StringMatcher:
 
 
 def addresses(allowed: Sequence[str], denied: Sequence[str]) -> Packed:
-    """Access control by address: one of the allowed, if there are any, and none of the denied."""
+    """Build an IP filter. A client must not be in `denied`, and must be in `allowed` unless that is empty."""
     principal = rbac_pb2.Principal
     rules = [principal(not_id=block) for block in _blocks(denied)]
     if allowed:
@@ -111,11 +111,11 @@ def _blocks(texts: Iterable[str]) -> Iterator[rbac_pb2.Principal]:
 
 
 def limits(rate_limits: Sequence[RateLimit]) -> Packed:
-    """A bucket for each client's address and each limit."""
+    """Build rate limits with one token bucket per client address and limit."""
     action = route_pb2.RateLimit.Action
     entry = ratelimit_pb2.RateLimitDescriptor.Entry
     always = core_pb2.RuntimeFractionalPercent(default_value=type_pb2.FractionalPercent(numerator=100))
-    made = local_ratelimit_pb2.LocalRateLimit(
+    config = local_ratelimit_pb2.LocalRateLimit(
         stat_prefix="limits",
         status=type_pb2.HttpStatus(code=rate_limits[0].status),  # type: ignore[arg-type] # the enum has HTTP's numbers
         filter_enabled=always,
@@ -128,7 +128,7 @@ def limits(rate_limits: Sequence[RateLimit]) -> Packed:
     )
     for number, limit in enumerate(rate_limits):
         key = f"limit{number}"
-        made.rate_limits.add(
+        config.rate_limits.add(
             actions=[
                 action(generic_key=action.GenericKey(descriptor_key=key, descriptor_value="each")),
                 action(remote_address=action.RemoteAddress()),
@@ -139,12 +139,12 @@ def limits(rate_limits: Sequence[RateLimit]) -> Packed:
             tokens_per_fill=UInt32Value(value=limit.requests),
             fill_interval=duration(limit.seconds),
         )
-        made.descriptors.add(entries=[entry(key=key, value="each"), entry(key="remote_address")], token_bucket=bucket)
-    return packed(made)
+        config.descriptors.add(entries=[entry(key=key, value="each"), entry(key="remote_address")], token_bucket=bucket)
+    return packed(config)
 
 
 def connection_limit(route: Route) -> Packed:
-    """How many requests of one client's address may be in flight: the agent counts."""
+    """Limit the requests in flight per client address. The agent does the counting."""
     metadata = [
         {"key": key, "value": value} for key, value in connections.route_metadata(route.name, route.max_connections)
     ]
@@ -154,7 +154,7 @@ def connection_limit(route: Route) -> Packed:
 
 
 def body_size_limit(max_bytes: int) -> Packed:
-    """Counts a body while it passes. That filter has no setting for routes, so it is in a route's own chain."""
+    """Limit the size of a streamed body. The filter has no per-route setting, so each route gets its own chain."""
     limit = {
         "@type": f"{PREFIX}envoy.extensions.filters.http.body_size_limit.v3.BodySizeLimit",
         "max_request_bytes": str(max_bytes),

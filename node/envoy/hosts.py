@@ -52,12 +52,12 @@ class Part:
 
 
 def part_key(host: ProxyHost, route: Route) -> str:
-    """The name of a route's part, as events print it."""
+    """Return the name of a route's part, as events print it."""
     return f"path {route.match.path.value} of {route.name} on {host.key}"
 
 
 def split(host: ProxyHost) -> dict[str, tuple[Route, ...]]:
-    """A host's routes by the key of their part."""
+    """Return a host's routes by the key of their part."""
     by_part: dict[str, list[Route]] = {}
     for route in host.routes:
         by_part.setdefault(part_key(host, route), []).append(route)
@@ -75,7 +75,7 @@ def _encode(domain: str, route: Route) -> bytes:
 
 
 def merge(host: ProxyHost, parts: Mapping[str, Part]) -> bytes:
-    """An encoded table with one host. Without any part the host returns 404, and not the routes of a wildcard."""
+    """Return an encoded table with one host. Without any part the host returns 404, and not the routes of a wildcard."""
     guarded = len(parts) > 1 and any(chosen.restricts_access for chosen in parts.values())
     virtual_host = routes.virtual_host(replace(host, routes=(HIDDEN_DOT_SEGMENT,) if guarded else ()))
     virtual_host.MergeFromString(b"".join(_in_order(host, parts)))
@@ -89,11 +89,11 @@ def _in_order(host: ProxyHost, parts: Mapping[str, Part]) -> Iterator[bytes]:
         for key, chosen in parts.items()
         for route, encoded in zip(reversed(chosen.routes), reversed(chosen.encoded), strict=True)
     }
-    for wanted in host.routes:
-        yield unplaced.pop((part_key(host, wanted), wanted.match), b"")
+    for host_route in host.routes:
+        yield unplaced.pop((part_key(host, host_route), host_route.match), b"")
     yield from reversed(unplaced.values())
 
 
 def table(name: str, bodies: Iterable[bytes]) -> Resource:
-    """A table of the hosts that `merge` encoded."""
+    """Return a table of the hosts that `merge` encoded."""
     return resource(route_pb2.RouteConfiguration(name=name, ignore_port_in_host_matching=True), b"".join(bodies))

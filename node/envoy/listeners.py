@@ -53,29 +53,29 @@ BAD_GATEWAY_FLAGS: Final = ("UF", "UC", "UR")
 
 def listener(port: Port, access_log: Path, host: str, traces: Tracing | None = None) -> listener_pb2.Listener:
     udp = port.protocol == "UDP"
-    made = listener_pb2.Listener(
+    config = listener_pb2.Listener(
         name=f"{port.protocol.lower()}-{port.number}", address=address(host, port.number, udp=udp)
     )
-    made.address.socket_address.ipv4_compat = host == "::"
+    config.address.socket_address.ipv4_compat = host == "::"
     if udp:
-        proxy = _udp(port.chains[0].backends, made.name)
-        made.udp_listener_config.SetInParent()
-        made.listener_filters.add(name="envoy.filters.udp_listener.udp_proxy", typed_config=packed(proxy))
-        return made
+        proxy = _udp(port.chains[0].backends, config.name)
+        config.udp_listener_config.SetInParent()
+        config.listener_filters.add(name="envoy.filters.udp_listener.udp_proxy", typed_config=packed(proxy))
+        return config
     log = _access_log(access_log)
     for chain in port.chains:
-        chosen = made.filter_chains.add() if chain.server_names else made.default_filter_chain
-        chosen.CopyFrom(_chain(chain, made.name, log, traces, port))
-    made.listener_filters.extend(clients.listener_filters(port.clients))
+        filter_chain = config.filter_chains.add() if chain.server_names else config.default_filter_chain
+        filter_chain.CopyFrom(_chain(chain, config.name, log, traces, port))
+    config.listener_filters.extend(clients.listener_filters(port.clients))
     if any(chain.tls or chain.server_names for chain in port.chains):
-        made.listener_filters.add(
+        config.listener_filters.add(
             name="envoy.filters.listener.tls_inspector", typed_config=packed(tls_inspector_pb2.TlsInspector())
         )
-    return made
+    return config
 
 
 def _access_log(path: Path) -> accesslog_pb2.AccessLog:
-    """A line of JSON for each request."""
+    """Build an access log with one JSON line per request."""
     fields = Struct()
     fields.update(LOGGED)
     file = access_loggers_pb2.FileAccessLog(
@@ -87,17 +87,19 @@ def _access_log(path: Path) -> accesslog_pb2.AccessLog:
 def _chain(
     chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog, traces: Tracing | None, port: Port
 ) -> listener_pb2.FilterChain:
-    made = listener_pb2.FilterChain(name=chain.name, filters=clients.network_filters(port.clients))
+    filter_chain = listener_pb2.FilterChain(name=chain.name, filters=clients.network_filters(port.clients))
     if chain.server_names:
-        made.filter_chain_match.server_names.extend(chain.server_names)
+        filter_chain.filter_chain_match.server_names.extend(chain.server_names)
     if chain.tls:
-        made.transport_socket.CopyFrom(_tls(chain))
+        filter_chain.transport_socket.CopyFrom(_tls(chain))
     if chain.table:
         http = packed(_http(chain, listener_name, log, traces, port))
-        made.filters.add(name="envoy.filters.network.http_connection_manager", typed_config=http)
+        filter_chain.filters.add(name="envoy.filters.network.http_connection_manager", typed_config=http)
     else:
-        made.filters.add(name="envoy.filters.network.tcp_proxy", typed_config=packed(_tcp(chain, listener_name, log)))
-    return made
+        filter_chain.filters.add(
+            name="envoy.filters.network.tcp_proxy", typed_config=packed(_tcp(chain, listener_name, log))
+        )
+    return filter_chain
 
 
 def _tls(chain: Chain) -> core_pb2.TransportSocket:
@@ -123,9 +125,9 @@ def _tls(chain: Chain) -> core_pb2.TransportSocket:
 def _http(
     chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog, traces: Tracing | None, port: Port
 ) -> http_connection_manager_pb2.HttpConnectionManager:
-    """Accepts the requests that nginx accepts."""
+    """Build an HTTP connection manager that accepts the same requests as nginx."""
     manager = http_connection_manager_pb2.HttpConnectionManager
-    made = manager(
+    config = manager(
         stat_prefix=listener_name,
         rds=http_connection_manager_pb2.Rds(config_source=from_agent(), route_config_name=chain.table),
         http_filters=[clients.header_filter(port.clients, port.gateway_port), *filters.all_filters()],
@@ -144,25 +146,25 @@ def _http(
         ),
         http2_protocol_options=core_pb2.Http2ProtocolOptions(max_concurrent_streams=UInt32Value(value=100)),
     )
-    bad_gateway = made.local_reply_config.mappers.add(status_code=UInt32Value(value=502))
+    bad_gateway = config.local_reply_config.mappers.add(status_code=UInt32Value(value=502))
     bad_gateway.filter.response_flag_filter.flags.extend(BAD_GATEWAY_FLAGS)
-    made.MergeFrom(clients.detection(port.clients))
+    config.MergeFrom(clients.detection(port.clients))
     if chain.listener:
-        made.early_header_mutation_extensions.append(clients.listener_header(chain.listener))
-    return made
+        config.early_header_mutation_extensions.append(clients.listener_header(chain.listener))
+    return config
 
 
 def _tcp(chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog) -> tcp_proxy_pb2.TcpProxy:
-    made = tcp_proxy_pb2.TcpProxy(stat_prefix=listener_name, access_log=[log])
+    proxy = tcp_proxy_pb2.TcpProxy(stat_prefix=listener_name, access_log=[log])
     if len(chain.backends) == 1:
-        made.cluster = cluster_name(chain.backends[0])
+        proxy.cluster = cluster_name(chain.backends[0])
     else:
-        made.weighted_clusters.clusters.extend(
+        proxy.weighted_clusters.clusters.extend(
             tcp_proxy_pb2.TcpProxy.WeightedCluster.ClusterWeight(name=cluster_name(backend), weight=backend.weight)
             for backend in chain.backends
             if backend.weight
         )
-    return made
+    return proxy
 
 
 def _udp(backends: Sequence[Backend], listener_name: str) -> udp_proxy_pb2.UdpProxyConfig:
@@ -172,10 +174,12 @@ def _udp(backends: Sequence[Backend], listener_name: str) -> udp_proxy_pb2.UdpPr
         proxy.cluster = cluster_name(backends[0])
         return proxy
 
-    def to(backend: Backend) -> Matcher.OnMatch:
+    def route_to(backend: Backend) -> Matcher.OnMatch:
         action = matchers.typed("filters.udp.udp_proxy.v3.Route", {"cluster": cluster_name(backend)})
         return Matcher.OnMatch(action=action)
 
     client_port = matchers.typed("matching.common_inputs.network.v3.SourcePortInput")
-    proxy.matcher.CopyFrom(matchers.weighted(client_port, [(to(backend), backend.weight) for backend in backends]))
+    proxy.matcher.CopyFrom(
+        matchers.weighted(client_port, [(route_to(backend), backend.weight) for backend in backends])
+    )
     return proxy

@@ -23,7 +23,7 @@ ENDINGS: Final = {"exact": "", "prefix": "(?:/.*)?", "string": ".*"}  # what fol
 
 def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_pb2.RouteMatch:
     path = match.path
-    made = route_pb2.RouteMatch(
+    route_match = route_pb2.RouteMatch(
         headers=[_header(header, merge_slashes=merge_slashes) for header in match.headers],
         query_parameters=[
             route_pb2.QueryParameterMatcher(name=parameter.name, string_match=_text(parameter))
@@ -31,23 +31,23 @@ def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_
         ],
     )
     if match.method:
-        made.headers.add(name=":method", string_match=matcher_pb2.StringMatcher(exact=match.method))
+        route_match.headers.add(name=":method", string_match=matcher_pb2.StringMatcher(exact=match.method))
     if path.kind == "prefix" and path.value == "/":
-        made.prefix = "/"
+        route_match.prefix = "/"
     elif merge_slashes or path.kind in ("regex", "string"):
-        made.safe_regex.regex = with_merged_slashes(_regex(path)) if merge_slashes else _regex(path)
+        route_match.safe_regex.regex = with_merged_slashes(_regex(path)) if merge_slashes else _regex(path)
     else:
         if path.ignore_case:
-            made.case_sensitive.CopyFrom(BoolValue(value=False))
+            route_match.case_sensitive.CopyFrom(BoolValue(value=False))
         if path.kind == "exact":
-            made.path = path.value
+            route_match.path = path.value
         else:
-            made.path_separated_prefix = path.value
-    return made
+            route_match.path_separated_prefix = path.value
+    return route_match
 
 
 def with_merged_slashes(pattern: str) -> str:
-    """An expression in which each slash also matches several, and encoded ones."""
+    """Return an expression in which each slash also matches several, and encoded ones."""
     return "".join(SLASHES if token in ("/", r"\/") else token for token in tokens(pattern))
 
 
@@ -67,14 +67,14 @@ def _literal(path: str) -> str:
 
 
 def _header(match: TextMatch, *, merge_slashes: bool) -> route_pb2.HeaderMatcher:
-    made = route_pb2.HeaderMatcher(name=match.name, invert_match=match.inverted)
+    matcher = route_pb2.HeaderMatcher(name=match.name, invert_match=match.inverted)
     if match.kind == "present":
-        made.present_match = True
+        matcher.present_match = True
     elif merge_slashes and match.name == ":path":
-        made.string_match.safe_regex.regex = with_merged_slashes(match.value)
+        matcher.string_match.safe_regex.regex = with_merged_slashes(match.value)
     else:
-        made.string_match.CopyFrom(_text(match))
-    return made
+        matcher.string_match.CopyFrom(_text(match))
+    return matcher
 
 
 def _text(match: TextMatch) -> matcher_pb2.StringMatcher:

@@ -2,10 +2,10 @@
 
     client ─► `mesh-out`: a chain and routes for each Service's port ─► the endpoint's node, by TLS ─► `mesh-in` ─► endpoint
 
-Connections to endpoints are made in the client's own network namespace. So they come from its address, and
-NetworkPolicies apply to them as to its other connections. Their TLS presents the certificate of the client's service
-account, which Envoy asks for when a client of that address comes for the first time; the other end presents that of the
-endpoint, whose address is the name that it is asked for.
+Connections to endpoints are opened in the client's network namespace, so they have the client's address and
+NetworkPolicies apply to them. The client side presents the certificate of the client's service account, which Envoy
+fetches on the first connection from that address. The server side presents the endpoint's certificate, selected by the
+endpoint's address in the SNI.
 
 A connection from a pod to its own address never leaves its namespace, so no `mesh-in` could end its TLS. It has none.
 """
@@ -40,12 +40,12 @@ SECURED: Final = "mesh"  # in the metadata of endpoints that are reached by TLS
 PLAIN: Final = "plain"  # the transport socket from a pod to itself
 CLIENT: Final = "envoy.tls.certificate_mappers.on_demand_secret"  # the filter state that has the client's address
 TOS: Final = DSCP << 2
-EJECTED_S: Final = 30  # for the first time; longer every time
-EJECTED_MOST: Final = 50  # per cent of a Service's endpoints
+BASE_EJECTION_S: Final = 30  # grows with each further ejection
+MAX_EJECTION_PERCENT: Final = 50  # per cent of a Service's endpoints
 
 
 class Ranges:
-    """Address blocks of a few sizes, in which an address is found at once."""
+    """A set of CIDR blocks. A membership test costs one lookup per prefix length."""
 
     def __init__(self, blocks: Iterable[str] = ()) -> None:
         self._blocks: dict[int, set[int]] = {}
@@ -60,7 +60,7 @@ class Ranges:
             number = int(ipaddress.IPv4Address(str(text)))
         except ValueError:
             return False
-        return any(number >> shift in found for shift, found in self._blocks.items())
+        return any(number >> shift in prefixes for shift, prefixes in self._blocks.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,13 +68,13 @@ class Member:
     """The node in the mesh.
 
     Attributes:
-        node, zone: which one it is.
-        bridge: where its pods reach the proxy.
+        node, zone: the node's name and zone.
+        bridge: the address at which its pods reach the proxy.
         namespaces: the directory in which a client's network namespace is found by its address.
         domain: of the cluster.
         authority: the cluster's CA, PEM.
-        modes: the Services in the mesh and how (`steersman_common.mesh`), by key.
-        secured: the pods whose nodes' proxies take part.
+        modes: the mesh mode (`steersman_common.mesh`) of each meshed Service, by key.
+        secured: the pod CIDRs of the nodes that are in the mesh.
         identities: certificates by address: of pods here, and of this host.
         pod_cidr: the range of the pods here.
         clients: the addresses of the pods here, by namespace.
@@ -113,7 +113,7 @@ class MeshPort:
 
 
 def ports(member: Member, services: Mapping[str, Service], routed: Mapping[str, Any]) -> tuple[MeshPort, ...]:
-    """All of them; `routed` has the tables that somebody attached routes to."""
+    """Return the TCP ports of all meshed Services. `routed` holds the tables that have routes attached."""
     for_all = [
         MeshPort(key, service.spec.cluster_ips or (service.spec.cluster_ip,), port.port, _table(key, port, routed))
         for key in sorted(member.modes)
@@ -138,7 +138,7 @@ def _table(service: str, port: ServicePort, routed: Mapping[str, Any]) -> str:
 
 
 def default_routes(port: MeshPort, service: Service) -> ProxyHost:
-    """The default routes, for requests that have no route attached."""
+    """Return the default routes, for requests that have no route attached."""
     sticky = service.spec.session_affinity == "ClientIP"
     route = Route(
         name=f"service/{port.service}",
@@ -151,41 +151,43 @@ def default_routes(port: MeshPort, service: Service) -> ProxyHost:
 # --- listeners ------------------------------------------------------------------------------------------------------
 
 
-def outbound(member: Member, found: Iterable[MeshPort], traces: Collectors) -> listener_pb2.Listener:
-    """The listener for clients, which believe that they are connected to a Service's address."""
+def outbound(member: Member, mesh_ports: Iterable[MeshPort], traces: Collectors) -> listener_pb2.Listener:
+    """Return the listener for clients, which believe that they are connected to a Service's address."""
     return listener_pb2.Listener(
         name=OUT,
         address=address(member.bridge, OUTBOUND),
         listener_filters=[_original_destination()],
-        filter_chains=[_chain(port, member, traces.of_service(port.service)) for port in found],
+        filter_chains=[_chain(port, member, traces.of_service(port.service)) for port in mesh_ports],
     )
 
 
 def _chain(port: MeshPort, member: Member, traces: Tracing | None) -> listener_pb2.FilterChain:
-    where = listener_pb2.FilterChainMatch(destination_port=UInt32Value(value=port.number))
-    for one in port.addresses:
-        where.prefix_ranges.add(address_prefix=one, prefix_len=UInt32Value(value=32))
+    chain_match = listener_pb2.FilterChainMatch(destination_port=UInt32Value(value=port.number))
+    for cluster_ip in port.addresses:
+        chain_match.prefix_ranges.add(address_prefix=cluster_ip, prefix_len=UInt32Value(value=32))
     name = f"{port.service}:{port.number}"
     if port.client:  # a chain for each pod, because a changed chain loses its connections
         name += f"/{port.client}"
-        where.source_prefix_ranges.add(address_prefix=port.client, prefix_len=UInt32Value(value=32))
-    made = listener_pb2.FilterChain(name=name, filter_chain_match=where)
-    made.filters.add(name="envoy.filters.network.set_filter_state", typed_config=_client(member.namespaces))
+        chain_match.source_prefix_ranges.add(address_prefix=port.client, prefix_len=UInt32Value(value=32))
+    chain = listener_pb2.FilterChain(name=name, filter_chain_match=chain_match)
+    chain.filters.add(
+        name="envoy.filters.network.set_filter_state", typed_config=_client_filter_state(member.namespaces)
+    )
     if port.table:
         http = packed(_http(port.table, traces))
-        made.filters.add(name="envoy.filters.network.http_connection_manager", typed_config=http)
+        chain.filters.add(name="envoy.filters.network.http_connection_manager", typed_config=http)
     else:
         plain = tcp_proxy_pb2.TcpProxy(stat_prefix=OUT, cluster=cluster_name(port.backend))
-        made.filters.add(name="envoy.filters.network.tcp_proxy", typed_config=packed(plain))
-    return made
+        chain.filters.add(name="envoy.filters.network.tcp_proxy", typed_config=packed(plain))
+    return chain
 
 
-def _client(namespaces: Path) -> Any:
+def _client_filter_state(namespaces: Path) -> Any:
     """Tie upstream connections to their client: the namespace they are made in, and the identity they present."""
-    where = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
+    client_address = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
     metadata = {
-        "envoy.network.upstream_bind_override.network_namespace": f"{namespaces}/{where}",
-        CLIENT: where,
+        "envoy.network.upstream_bind_override.network_namespace": f"{namespaces}/{client_address}",
+        CLIENT: client_address,
     }
     values = [
         {
@@ -214,18 +216,18 @@ def _http(table: str, traces: Tracing | None) -> http_connection_manager_pb2.Htt
 
 
 def inbound(member: Member) -> listener_pb2.Listener:
-    """The listener for other proxies, which connect to a pod's address. It requires a mesh certificate."""
+    """Return the listener for other proxies, which connect to a pod's address. It requires a mesh certificate."""
     context = tls_pb2.DownstreamTlsContext(
         common_tls_context=_tls(member, f"spiffe://{member.domain}/", "sni"),
         require_client_certificate=BoolValue(value=True),
         disable_stateless_session_resumption=True,  # each connection has a certificate of its own
         disable_stateful_session_resumption=True,
     )
-    passed_on = tcp_proxy_pb2.TcpProxy(stat_prefix=IN, cluster=IN)
+    tcp_proxy = tcp_proxy_pb2.TcpProxy(stat_prefix=IN, cluster=IN)
     chain = listener_pb2.FilterChain(
         name=IN,
         transport_socket=core_pb2.TransportSocket(name="envoy.transport_sockets.tls", typed_config=packed(context)),
-        filters=[listener_pb2.Filter(name="envoy.filters.network.tcp_proxy", typed_config=packed(passed_on))],
+        filters=[listener_pb2.Filter(name="envoy.filters.network.tcp_proxy", typed_config=packed(tcp_proxy))],
     )
     return listener_pb2.Listener(
         name=IN,
@@ -241,11 +243,11 @@ def _original_destination() -> listener_pb2.ListenerFilter:
     return listener_pb2.ListenerFilter(name="envoy.filters.listener.original_dst", typed_config=config)
 
 
-def _tls(member: Member, names: str, chosen_by: str) -> tls_pb2.CommonTlsContext:
-    """Peers must have certificates of the cluster's CA with an identity that begins with `names`."""
+def _tls(member: Member, identity_prefix: str, chosen_by: str) -> tls_pb2.CommonTlsContext:
+    """Build a TLS context that requires a peer certificate from the cluster's CA with this identity prefix."""
     trusted = tls_pb2.CertificateValidationContext(trusted_ca=core_pb2.DataSource(inline_bytes=member.authority))
     expected = trusted.match_typed_subject_alt_names.add(san_type=tls_pb2.SubjectAltNameMatcher.URI)
-    expected.matcher.prefix = names
+    expected.matcher.prefix = identity_prefix
     newest = tls_pb2.TlsParameters.TLSv1_3  # a client's default maximum is 1.2
     return tls_pb2.CommonTlsContext(
         tls_params=tls_pb2.TlsParameters(tls_minimum_protocol_version=newest, tls_maximum_protocol_version=newest),
@@ -255,7 +257,7 @@ def _tls(member: Member, names: str, chosen_by: str) -> tls_pb2.CommonTlsContext
 
 
 def _selector(chosen_by: str) -> core_pb2.TypedExtensionConfig:
-    """The certificate is asked for when it is needed, by the name that a client asks for (`sni`) or by the client's address."""
+    """Build a selector that fetches certificates on demand, by server name ("sni") or client address ("client")."""
     mappers = {
         "sni": ("envoy.tls.certificate_mappers.sni", "sni.v3.SNI"),
         "client": ("envoy.tls.upstream_certificate_mappers.filter_state_override", "filter_state_override.v3.Config"),
@@ -276,7 +278,7 @@ def _selector(chosen_by: str) -> core_pb2.TypedExtensionConfig:
 
 
 def passing_on() -> cluster_pb2.Cluster:
-    """What comes in goes to the pod that it was sent to."""
+    """Build the inbound cluster, which forwards each connection to its original destination."""
     return cluster_pb2.Cluster(
         name=IN,
         type=cluster_pb2.Cluster.ORIGINAL_DST,
@@ -286,22 +288,27 @@ def passing_on() -> cluster_pb2.Cluster:
 
 
 def local_endpoints(slices: Iterable[EndpointSlice], member: Member) -> tuple[str, ...]:
-    """The addresses of a Service's pods on this node, ready or not."""
+    """Return the addresses of a Service's pods on this node, ready or not."""
     pods = Ranges([member.pod_cidr] if member.pod_cidr else [])
-    addresses = {address for piece in slices for endpoint in piece.endpoints for address in endpoint.addresses[:1]}
+    addresses = {
+        address
+        for endpoint_slice in slices
+        for endpoint in endpoint_slice.endpoints
+        for address in endpoint.addresses[:1]
+    }
     return tuple(sorted(address for address in addresses if address in pods))
 
 
 def join(
     cluster: cluster_pb2.Cluster, service: Service, member: Member, local: Sequence[str] = ()
 ) -> cluster_pb2.Cluster:
-    """Have the mesh carry what is sent to a Service's endpoints, and leave out those that fail.
+    """Add mesh TLS, request limits and outlier detection to a Service's cluster.
 
     `local` are the endpoints that may also be the client.
     """
-    names = f"spiffe://{member.domain}/ns/{service.namespace}/"
+    identity_prefix = f"spiffe://{member.domain}/ns/{service.namespace}/"
     context = tls_pb2.UpstreamTlsContext(
-        common_tls_context=_tls(member, names, "client"),
+        common_tls_context=_tls(member, identity_prefix, "client"),
         auto_host_sni=True,
         max_session_keys=UInt32Value(value=0),  # a resumed session would be another client's
     )
@@ -312,7 +319,7 @@ def join(
         plain = core_pb2.TransportSocket(name="envoy.transport_sockets.raw_buffer", typed_config=raw)
         cluster.transport_socket_matches.add(name=PLAIN, transport_socket=plain)
         cluster.transport_socket_matcher.CopyFrom(_socket_matcher(local))
-    cluster.upstream_bind_config.CopyFrom(_bound())
+    cluster.upstream_bind_config.CopyFrom(_bind_config())
     limit = mesh.count(service, mesh.MAX_REQUESTS, 0)
     for bounds in cluster.circuit_breakers.thresholds if limit else ():
         bounds.max_requests.value = bounds.max_connections.value = bounds.max_pending_requests.value = limit
@@ -321,8 +328,8 @@ def join(
         cluster.outlier_detection.CopyFrom(
             cluster_pb2.OutlierDetection(
                 consecutive_5xx=UInt32Value(value=errors),
-                base_ejection_time=duration(EJECTED_S),
-                max_ejection_percent=UInt32Value(value=EJECTED_MOST),
+                base_ejection_time=duration(BASE_EJECTION_S),
+                max_ejection_percent=UInt32Value(value=MAX_EJECTION_PERCENT),
                 enforcing_success_rate=UInt32Value(value=0),
             )
         )
@@ -345,8 +352,8 @@ def _socket_matcher(local: Sequence[str]) -> Matcher:
     return matchers.switch(of_endpoint("socket"), {SECURED: by_address})
 
 
-def _bound() -> core_pb2.BindConfig:
-    """In the client's network namespace, with the DSCP value by which nodes recognise mesh traffic."""
+def _bind_config() -> core_pb2.BindConfig:
+    """Bind in the client's network namespace, with the DSCP value by which nodes recognise mesh traffic."""
     option = core_pb2.SocketOption(
         level=socket.SOL_IP, name=socket.IP_TOS, int_value=TOS, state=core_pb2.SocketOption.STATE_PREBIND
     )
@@ -359,6 +366,6 @@ def _bound() -> core_pb2.BindConfig:
 
 
 def identities(member: Member) -> Iterator[tuple[str, Pair]]:
-    """The names under which Envoy asks for certificates, and the certificates."""
+    """Yield each certificate with the name under which Envoy requests it."""
     yield NODE, member.own
     yield from member.identities.items()

@@ -15,15 +15,15 @@ ROUNDS: Final = 1000
 ALPHABET: Final = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 
-def matches(password: str, kept: str) -> bool:
+def matches(password: str, stored: str) -> bool:
     """Whether a password matches the stored hash."""
-    if kept.startswith(APACHE):
-        made = apache_md5(password.encode(), kept.split("$")[2].encode())
-    elif kept.startswith(SHA):
-        made = SHA + b64encode(hashlib.sha1(password.encode()).digest()).decode()  # noqa: S324 - as it was kept
+    if stored.startswith(APACHE):
+        computed = apache_md5(password.encode(), stored.split("$")[2].encode())
+    elif stored.startswith(SHA):
+        computed = SHA + b64encode(hashlib.sha1(password.encode()).digest()).decode()  # noqa: S324 - htpasswd's format
     else:
-        made = (_libcrypt().crypt(password.encode(), kept.encode()) or b"").decode()
-    return hmac.compare_digest(made, kept)
+        computed = (_libcrypt().crypt(password.encode(), stored.encode()) or b"").decode()
+    return hmac.compare_digest(computed, stored)
 
 
 def apache_md5(password: bytes, salt: bytes) -> str:
@@ -33,12 +33,12 @@ def apache_md5(password: bytes, salt: bytes) -> str:
     '$apr1$saltsalt$LrttParrLPdxvgutaSXWJ0'
     """
     mixed = _md5(password + salt + password)
-    begun = password + APACHE.encode() + salt + (mixed * (len(password) // 16 + 1))[: len(password)]
+    initial = password + APACHE.encode() + salt + (mixed * (len(password) // 16 + 1))[: len(password)]
     length = len(password)
     while length:
-        begun += b"\0" if length & 1 else password[:1]
+        initial += b"\0" if length & 1 else password[:1]
         length >>= 1
-    digest = _md5(begun)
+    digest = _md5(initial)
     for number in range(ROUNDS):
         odd = number & 1
         parts = (
@@ -55,7 +55,7 @@ def apache_md5(password: bytes, salt: bytes) -> str:
 
 
 def _md5(data: bytes) -> bytes:
-    return hashlib.md5(data).digest()  # noqa: S324 - as it was kept
+    return hashlib.md5(data).digest()  # noqa: S324 - htpasswd's format
 
 
 def _text(value: int, count: int) -> str:

@@ -53,18 +53,18 @@ def packed(message: Message) -> Any:
 
 
 def extension(name: str, config: Mapping[str, object] | None = None) -> Any:
-    """The configuration of an extension, as Envoy's documentation writes it; `name` is its message's."""
+    """Pack an extension's configuration from its JSON form. `name` is the full name of its message type."""
     return packed(typed_struct_pb2.TypedStruct(type_url=f"{PREFIX}{name}", value=struct(config or {})))
 
 
 def struct(values: Mapping[str, object]) -> Struct:
-    made = Struct()
-    made.update(values)  # type: ignore[arg-type] # whatever JSON has
-    return made
+    message = Struct()
+    message.update(values)  # type: ignore[arg-type] # whatever JSON has
+    return message
 
 
 def resource(message: Message, more: bytes = b"") -> Resource:
-    """`more`: encoded messages of the same type, which protobuf merges into it."""
+    """Pack and version a message. `more` holds encoded messages of the same type, which protobuf merges into it."""
     body = packed(message)
     body.value += more
     endpoints = message.eds_cluster_config.service_name if isinstance(message, cluster_pb2.Cluster) else ""
@@ -77,7 +77,7 @@ def duration(seconds: float) -> Duration:
 
 
 def from_agent() -> core_pb2.ConfigSource:
-    """Where Envoy gets what a resource names: over the stream that it has already."""
+    """Return the config source that makes Envoy fetch a resource over its existing ADS stream."""
     return core_pb2.ConfigSource(ads=core_pb2.AggregatedConfigSource(), resource_api_version=core_pb2.V3)
 
 

@@ -46,7 +46,7 @@ MAX_INT64: Final = (1 << 63) - 1
 
 
 def virtual_host(host: ProxyHost) -> route_pb2.VirtualHost:
-    routes = [made for route in host.routes for made in _routes(_with_default_port(route, host.name))]
+    routes = [envoy_route for route in host.routes for envoy_route in _routes(_with_default_port(route, host.name))]
     return route_pb2.VirtualHost(name=host.name.replace(".", "_"), domains=[host.name], routes=routes)
 
 
@@ -59,7 +59,7 @@ def _with_default_port(route: Route, domain: str) -> Route:
 
 
 def backends_of(route: Route) -> Iterator[Backend]:
-    """All that a route sends requests to, also those that are only asked or get copies."""
+    """Yield all backends of a route, including mirrors and the external authorization server."""
     yield from route.backends
     yield from (mirror.backend for mirror in route.mirrors)
     if route.external_auth is not None:
@@ -67,17 +67,17 @@ def backends_of(route: Route) -> Iterator[Backend]:
 
 
 def _routes(route: Route) -> Iterator[route_pb2.Route]:
-    """Envoy's routes for one of the model: those for special requests, and then the general one."""
+    """Yield the Envoy routes for a route: special cases first, then the general case."""
     cors = route.cors
     if cors is None or not cors.every_response:
         yield from _by_request(route)
         return
     plain = replace(route, cors=None)
-    allowed = plain if cors.origins == ("*",) else _only(plain, crossorigin.allowed_origin(cors))
+    allowed = plain if cors.origins == ("*",) else _with_header_match(plain, crossorigin.allowed_origin(cors))
     preflight = Route(name=route.name, match=replace(allowed.match, method="OPTIONS"), status=204, merge_slashes=True)
-    for made in (_route(preflight), *_by_request(allowed)):
-        made.response_headers_to_add.extend(crossorigin.headers(cors))
-        yield made
+    for envoy_route in (_route(preflight), *_by_request(allowed)):
+        envoy_route.response_headers_to_add.extend(crossorigin.headers(cors))
+        yield envoy_route
     if allowed is not plain:
         yield from _by_request(plain)
 
@@ -89,34 +89,34 @@ def _by_request(route: Route) -> Iterator[route_pb2.Route]:
         too_large.match.headers.add(name="content-length", range_match=length)
         yield too_large
     if (retries := route.retries) is not None and retries.codes and retries.idempotent_only:
-        yield _route(_only(replace(route, retries=replace(retries, codes=())), NOT_IDEMPOTENT))
+        yield _route(_with_header_match(replace(route, retries=replace(retries, codes=())), NOT_IDEMPOTENT))
     yield _route(route)
 
 
-def _only(route: Route, header: TextMatch) -> Route:
+def _with_header_match(route: Route, header: TextMatch) -> Route:
     return replace(route, match=replace(route.match, headers=(*route.match.headers, header)))
 
 
 def _route(route: Route) -> route_pb2.Route:
     match = request_match(route.match, merge_slashes=route.merge_slashes)
-    made = route_pb2.Route(name=route.name, match=match, typed_per_filter_config=_filters(route))
-    change_headers(made, route.request_headers, route.response_headers)
+    envoy_route = route_pb2.Route(name=route.name, match=match, typed_per_filter_config=_filters(route))
+    change_headers(envoy_route, route.request_headers, route.response_headers)
     if route.redirect is not None:
-        made.redirect.CopyFrom(_redirect(route.redirect, route))
+        envoy_route.redirect.CopyFrom(_redirect(route.redirect, route))
     elif route.status:
-        made.direct_response.CopyFrom(_answer(route.status))
+        envoy_route.direct_response.CopyFrom(_direct_response(route.status))
         if route.body:
-            made.direct_response.body.inline_bytes = route.body.encode()
+            envoy_route.direct_response.body.inline_bytes = route.body.encode()
     elif not any(backend.weight for backend in route.backends):
-        made.direct_response.CopyFrom(_answer(500))
+        envoy_route.direct_response.CopyFrom(_direct_response(500))
     else:
-        made.route.CopyFrom(_action(route))
-        # Counts what backends answer, and is half of what a route costs.
-        made.stat_prefix = route.name.replace(".", "_")
-    return made
+        envoy_route.route.CopyFrom(_action(route))
+        # Only forwarding routes get statistics, which are half of a route's cost.
+        envoy_route.stat_prefix = route.name.replace(".", "_")
+    return envoy_route
 
 
-def _answer(status: int) -> route_pb2.DirectResponseAction:
+def _direct_response(status: int) -> route_pb2.DirectResponseAction:
     return route_pb2.DirectResponseAction(status=status)
 
 
@@ -124,20 +124,20 @@ def _answer(status: int) -> route_pb2.DirectResponseAction:
 
 
 def change_headers(
-    made: route_pb2.Route | route_pb2.WeightedCluster.ClusterWeight,
+    target: route_pb2.Route | route_pb2.WeightedCluster.ClusterWeight,
     request: HeaderChanges | None,
     response: HeaderChanges | None,
 ) -> None:
     if request is not None:
-        made.request_headers_to_add.extend(_headers(request))
-        made.request_headers_to_remove.extend(request.remove)
+        target.request_headers_to_add.extend(_headers(request))
+        target.request_headers_to_remove.extend(request.remove)
     if response is not None:
-        made.response_headers_to_add.extend(_headers(response))
-        made.response_headers_to_remove.extend(response.remove)
+        target.response_headers_to_add.extend(_headers(response))
+        target.response_headers_to_remove.extend(response.remove)
 
 
 def _headers(changes: HeaderChanges) -> Iterator[core_pb2.HeaderValueOption]:
-    """A per cent sign would begin one of Envoy's commands."""
+    """Yield header changes. "%" is escaped, because it starts one of Envoy's command operators."""
     option = core_pb2.HeaderValueOption
     for pairs, action in (
         (changes.set, option.OVERWRITE_IF_EXISTS_OR_ADD),
@@ -149,38 +149,40 @@ def _headers(changes: HeaderChanges) -> Iterator[core_pb2.HeaderValueOption]:
 
 
 def replaced_prefix(path: PathMatch, prefix: str) -> matcher_pb2.RegexMatchAndSubstitute:
-    """Put `prefix` in the place of the matched one: /old/a becomes /new/a, and /a when nothing takes its place."""
-    matched, put = re.escape(path.value.rstrip("/")), prefix.rstrip("/").replace("\\", r"\\")
-    pattern, substitution = (f"^{matched}(/.*)?$", rf"{put}\1") if put else (f"^{matched}/*(.*)$", r"/\1")
+    """Replace the matched prefix: /old/a becomes /new/a, or /a if `prefix` is empty."""
+    matched, replacement = re.escape(path.value.rstrip("/")), prefix.rstrip("/").replace("\\", r"\\")
+    pattern, substitution = (
+        (f"^{matched}(/.*)?$", rf"{replacement}\1") if replacement else (f"^{matched}/*(.*)$", r"/\1")
+    )
     return matcher_pb2.RegexMatchAndSubstitute(
         pattern=matcher_pb2.RegexMatcher(regex=pattern), substitution=substitution
     )
 
 
 def _redirect(redirect: Redirect, route: Route) -> route_pb2.RedirectAction:
-    made = route_pb2.RedirectAction(
+    action = route_pb2.RedirectAction(
         host_redirect=redirect.host, port_redirect=redirect.port, response_code=CODES.get(redirect.code, CODES[302])
     )
     if redirect.scheme:
-        made.scheme_redirect = redirect.scheme
+        action.scheme_redirect = redirect.scheme
     if redirect.pattern:
-        made.regex_rewrite.CopyFrom(_substitution(redirect.pattern, redirect.path, route))
+        action.regex_rewrite.CopyFrom(_substitution(redirect.pattern, redirect.path, route))
     elif redirect.path:
-        made.path_redirect = redirect.path
+        action.path_redirect = redirect.path
     elif redirect.prefix is not None:
-        made.regex_rewrite.CopyFrom(replaced_prefix(route.match.path, redirect.prefix))
-    return made
+        action.regex_rewrite.CopyFrom(replaced_prefix(route.match.path, redirect.prefix))
+    return action
 
 
-def _rewrite(made: route_pb2.RouteAction, rewrite: Rewrite, route: Route) -> None:
+def _rewrite(action: route_pb2.RouteAction, rewrite: Rewrite, route: Route) -> None:
     if rewrite.host:
-        made.host_rewrite_literal = rewrite.host
+        action.host_rewrite_literal = rewrite.host
     elif rewrite.host_header:
-        made.host_rewrite_header = rewrite.host_header
+        action.host_rewrite_header = rewrite.host_header
     if rewrite.path:
-        made.regex_rewrite.CopyFrom(_substitution(rewrite.pattern or "^.*$", rewrite.path, route))
+        action.regex_rewrite.CopyFrom(_substitution(rewrite.pattern or "^.*$", rewrite.path, route))
     elif rewrite.prefix is not None:
-        made.regex_rewrite.CopyFrom(replaced_prefix(route.match.path, rewrite.prefix))
+        action.regex_rewrite.CopyFrom(replaced_prefix(route.match.path, rewrite.prefix))
 
 
 def _substitution(pattern: str, path: str, route: Route) -> matcher_pb2.RegexMatchAndSubstitute:
@@ -195,7 +197,7 @@ def _substitution(pattern: str, path: str, route: Route) -> matcher_pb2.RegexMat
 
 
 def _action(route: Route) -> route_pb2.RouteAction:
-    made = route_pb2.RouteAction(
+    action = route_pb2.RouteAction(
         timeout=duration(route.timeout),
         idle_timeout=duration(route.idle_timeout),
         retry_policy=_retries(route),
@@ -213,23 +215,23 @@ def _action(route: Route) -> route_pb2.RouteAction:
         ],
     )
     if route.rewrite is not None:
-        _rewrite(made, route.rewrite, route)
+        _rewrite(action, route.rewrite, route)
     if any(cluster_name(backend) == NOWHERE for backend in route.backends):
-        made.cluster_not_found_response_code = route_pb2.RouteAction.INTERNAL_SERVER_ERROR
+        action.cluster_not_found_response_code = route_pb2.RouteAction.INTERNAL_SERVER_ERROR
     first = route.backends[0]
     if len(route.backends) == 1 and first.request_headers is None and first.response_headers is None:
-        made.cluster = cluster_name(first)
+        action.cluster = cluster_name(first)
     else:
-        made.weighted_clusters.clusters.extend(_weighted(route.backends))
-    return made
+        action.weighted_clusters.clusters.extend(_weighted(route.backends))
+    return action
 
 
 def _weighted(backends: Iterable[Backend]) -> Iterator[route_pb2.WeightedCluster.ClusterWeight]:
     for backend in backends:
         weight = UInt32Value(value=backend.weight)
-        made = route_pb2.WeightedCluster.ClusterWeight(name=cluster_name(backend), weight=weight)
-        change_headers(made, backend.request_headers, backend.response_headers)
-        yield made
+        cluster = route_pb2.WeightedCluster.ClusterWeight(name=cluster_name(backend), weight=weight)
+        change_headers(cluster, backend.request_headers, backend.response_headers)
+        yield cluster
 
 
 def _retries(route: Route) -> route_pb2.RetryPolicy:
@@ -260,28 +262,28 @@ def packed_previous_hosts() -> Any:
     return Any(type_url="type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate")
 
 
-def _hash(one: HashBy) -> route_pb2.RouteAction.HashPolicy:
+def _hash(hash_by: HashBy) -> route_pb2.RouteAction.HashPolicy:
     policy = route_pb2.RouteAction.HashPolicy
-    match one.kind:
+    match hash_by.kind:
         case "header":
-            return policy(header=policy.Header(header_name=one.name))
+            return policy(header=policy.Header(header_name=hash_by.name))
         case "query":
-            return policy(query_parameter=policy.QueryParameter(name=one.name))
+            return policy(query_parameter=policy.QueryParameter(name=hash_by.name))
         case "cookie":
             cookie = policy.Cookie(
-                name=one.name,
-                path=one.path,
-                attributes=[policy.CookieAttribute(name=name, value=value) for name, value in one.attributes],
+                name=hash_by.name,
+                path=hash_by.path,
+                attributes=[policy.CookieAttribute(name=name, value=value) for name, value in hash_by.attributes],
             )
-            if one.ttl is not None:
-                cookie.ttl.CopyFrom(duration(one.ttl))
+            if hash_by.ttl is not None:
+                cookie.ttl.CopyFrom(duration(hash_by.ttl))
             return policy(cookie=cookie)
     return policy(connection_properties=policy.ConnectionProperties(source_ip=True))
 
 
 def _filters(route: Route) -> Mapping[str, Any]:
-    """The configuration of the filters that this route switches on."""
-    wanted = {
+    """Return the configuration of the filters that this route switches on."""
+    configs = {
         filters.CORS: filters.cors(route.cors) if route.cors is not None else None,
         filters.ADDRESSES: filters.addresses(route.allowed, route.denied) if route.allowed or route.denied else None,
         filters.LIMITS: filters.limits(route.limits) if route.limits else None,
@@ -290,4 +292,4 @@ def _filters(route: Route) -> Mapping[str, Any]:
         filters.BODY_SIZE: filters.body_size_limit(route.max_body) if route.max_body else None,
         filters.SESSIONS: next((filters.persistent_session(key) for key in route.hash_by if key.persistent), None),
     }
-    return {name: config for name, config in wanted.items() if config is not None}
+    return {name: config for name, config in configs.items() if config is not None}

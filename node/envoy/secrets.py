@@ -1,8 +1,7 @@
-"""Certificates for Envoy, from Secrets and ConfigMaps.
+"""Builds Envoy's certificates from Secrets and ConfigMaps.
 
-Envoy would refuse an invalid one, and everything that names it would wait for a valid one. So what is missing
-or wrong is replaced:
-by a self-signed certificate, and by a CA that has signed no certificate.
+Envoy would reject an invalid secret, and every resource that refers to it would wait. So a missing or invalid
+certificate is replaced by a self-signed one, and a missing or invalid CA by one that has signed nothing else.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ class Pair:
 
 
 def self_signed(now: dt.datetime) -> Pair:
-    """The certificate presented for names that have none."""
+    """Return the certificate presented for names that have none."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "Steersman's proxy: no certificate for this name")])
     certificate = (
@@ -62,7 +61,7 @@ def self_signed(now: dt.datetime) -> Pair:
 
 
 def pair_of(secret: Secret | None) -> Pair | None:
-    """The pair that a Secret holds; None: it holds no matching pair, or a key of a kind that Envoy rejects."""
+    """Return the pair that a Secret holds; None: it holds no matching pair, or a key of a kind that Envoy rejects."""
     if secret is None:
         return None
     try:
@@ -90,7 +89,7 @@ def certificate(name: str, pair: Pair) -> tls_pb2.Secret:
 
 
 def authorities(name: str, tls: BackendTLS, holders: Iterable[Secret | ConfigMap | None], own: Pair) -> tls_pb2.Secret:
-    """The CAs that a backend's certificate must come from, and the names that it may have."""
+    """Return the CAs that a backend's certificate must come from, and the names that it may have."""
     context = tls_pb2.CertificateValidationContext(match_typed_subject_alt_names=expected_names(tls))
     if tls.authorities:
         context.trusted_ca.inline_bytes = _bundle(holders, own)
@@ -106,7 +105,7 @@ def client_authorities_name(validation: ClientValidation) -> str:
 def client_authorities(
     validation: ClientValidation, holders: Iterable[Secret | ConfigMap | None], own: Pair
 ) -> tls_pb2.Secret:
-    """The CAs that a client's certificate must come from."""
+    """Return the CAs that a client's certificate must come from."""
     context = tls_pb2.CertificateValidationContext(trusted_ca=core_pb2.DataSource(inline_bytes=_bundle(holders, own)))
     if validation.optional:
         context.trust_chain_verification = context.ACCEPT_UNTRUSTED
@@ -119,11 +118,11 @@ def _bundle(holders: Iterable[Secret | ConfigMap | None], own: Pair) -> bytes:
 
 
 def _authority(holder: Secret | ConfigMap | None) -> bytes:
-    """The CA certificates in a ConfigMap or Secret; empty if they cannot be parsed."""
+    """Return the CA certificates in a ConfigMap or Secret; empty if they cannot be parsed."""
     text = holder.data.get(AUTHORITY, "") if holder is not None else ""
     try:
-        found = base64.b64decode(text) if isinstance(holder, Secret) else text.encode()
-        x509.load_pem_x509_certificates(found)
+        pem = base64.b64decode(text) if isinstance(holder, Secret) else text.encode()
+        x509.load_pem_x509_certificates(pem)
     except (ValueError, binascii.Error):
         return b""
-    return found
+    return pem

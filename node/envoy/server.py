@@ -55,7 +55,7 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
     @property
     def settled(self) -> bool:
         """Whether an Envoy is connected and up to date."""
-        return bool(self._streams) and not any(one.waits for one in self._streams)
+        return bool(self._streams) and not any(stream.waits for stream in self._streams)
 
     def publish(self, snapshot: Snapshot) -> None:
         """Make `snapshot` the current configuration."""
@@ -65,7 +65,7 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
             wake.set()
 
     def offer_again(self, kind: str, names: Iterable[str]) -> None:
-        """Offer once more what was refused."""
+        """Offer rejected resources again."""
         for stream, wake in self._streams.items():
             stream.offer_again(kind, names)
             wake.set()

@@ -22,10 +22,10 @@ class DialError(Exception):
 
 
 async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket:
-    """A connected, non-blocking socket in a network namespace (a path; "" is the agent's own), to the first address that answers.
+    """Connect a non-blocking socket to the first address that accepts. `netns` is a path, or "" for the agent's own.
 
     Raises:
-        DialError: none does.
+        DialError: every address failed.
     """
     refusals = []
     for address in addresses:
@@ -41,8 +41,8 @@ async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket
         except TimeoutError:
             refusals.append(f"{kind}: connection to {joined(address, port)} timed out after {CONNECT_S:g} s")
         except OSError as error:
-            why = (os.strerror(error.errno) if error.errno else str(error)).lower()
-            refusals.append(f"{kind}: dial {joined(address, port)}: {why}")
+            reason = (os.strerror(error.errno) if error.errno else str(error)).lower()
+            refusals.append(f"{kind}: dial {joined(address, port)}: {reason}")
         except BaseException:
             if sock is not None:
                 sock.close()
@@ -63,7 +63,7 @@ async def _socket_in(netns: str, family: int) -> socket.socket:
     if not netns:
         return socket.socket(family, socket.SOCK_STREAM)
     loop = asyncio.get_running_loop()
-    made: asyncio.Future[socket.socket] = loop.create_future()
+    future: asyncio.Future[socket.socket] = loop.create_future()
 
     def work() -> None:
         try:
@@ -75,18 +75,18 @@ async def _socket_in(netns: str, family: int) -> socket.socket:
             result: socket.socket | OSError = socket.socket(family, socket.SOCK_STREAM)
         except OSError as error:
             result = error
-        loop.call_soon_threadsafe(_set_outcome, made, result)
+        loop.call_soon_threadsafe(_set_outcome, future, result)
 
     # A thread of its own: a pool's thread would stay in the pod's namespace.
     threading.Thread(target=work, name="dial").start()
-    return await made
+    return await future
 
 
-def _set_outcome(made: asyncio.Future[socket.socket], result: socket.socket | OSError) -> None:
-    if made.done():
+def _set_outcome(future: asyncio.Future[socket.socket], result: socket.socket | OSError) -> None:
+    if future.done():
         if isinstance(result, socket.socket):
             result.close()
     elif isinstance(result, OSError):
-        made.set_exception(result)
+        future.set_exception(result)
     else:
-        made.set_result(result)
+        future.set_result(result)

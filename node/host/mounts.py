@@ -37,9 +37,9 @@ _libc.umount2.argtypes = (ctypes.c_char_p, ctypes.c_int)
 _libc.unshare.argtypes = (ctypes.c_int,)
 
 
-def _failed(what: str) -> OSError:
+def _failed(operation: str) -> OSError:
     number = ctypes.get_errno()
-    return OSError(number, f"{what}: {os.strerror(number)}")
+    return OSError(number, f"{operation}: {os.strerror(number)}")
 
 
 def mount(source: str, target: str | Path, kind: str = "", flags: int = 0, data: str = "") -> None:
@@ -71,9 +71,11 @@ def mount_idmapped(source: str | Path, target: str | Path, user_namespace: str |
         raise _failed(f"open {source}")
     try:
         with open(user_namespace, "rb") as namespace:  # noqa: PTH123 - for its descriptor alone
-            wanted = _MountAttributes(attr_set=MOUNT_ATTR_IDMAP, userns_fd=namespace.fileno())
-            size = ctypes.c_size_t(ctypes.sizeof(wanted))
-            if _libc.syscall(SYS_MOUNT_SETATTR, tree, b"", AT_EMPTY_PATH | AT_RECURSIVE, ctypes.byref(wanted), size):
+            attributes = _MountAttributes(attr_set=MOUNT_ATTR_IDMAP, userns_fd=namespace.fileno())
+            size = ctypes.c_size_t(ctypes.sizeof(attributes))
+            if _libc.syscall(
+                SYS_MOUNT_SETATTR, tree, b"", AT_EMPTY_PATH | AT_RECURSIVE, ctypes.byref(attributes), size
+            ):
                 raise _failed(f"set up the ID mapping for {source}")
         if _libc.syscall(SYS_MOVE_MOUNT, tree, b"", -100, os.fsencode(target), MOVE_MOUNT_F_EMPTY_PATH):
             raise _failed(f"mount {source} on {target}")
@@ -82,9 +84,9 @@ def mount_idmapped(source: str | Path, target: str | Path, user_namespace: str |
 
 
 def unmount(target: str | Path) -> None:
-    """Unmount lazily: a file that is still open in a dying container keeps only itself.
+    """Unmount lazily, so that files still open in a terminating container do not block it.
 
-    What is not mounted is not an error. Raises OSError.
+    A target that is not mounted is ignored. Raises OSError.
     """
     if _libc.umount2(os.fsencode(target), MNT_DETACH) != 0 and ctypes.get_errno() not in (errno.EINVAL, errno.ENOENT):
         raise _failed(f"unmount {target}")
@@ -93,32 +95,32 @@ def unmount(target: str | Path) -> None:
 def share(directory: Path) -> None:
     """Propagate mounts below a directory to and from containers that mount it as Bidirectional. Raises OSError."""
     with Path("/proc/self/mountinfo").open(encoding="utf-8") as table:
-        found = [line.split(" - ")[0].split() for line in table]
-    covering = [fields for fields in found if directory.is_relative_to(unescaped(fields[4]))]
-    own = max(covering, key=lambda fields: len(fields[4]))  # of those at one place the last is on top
-    own = [fields for fields in covering if fields[4] == own[4]][-1]
-    if any(field.startswith("shared:") for field in own[6:]):
+        entries = [line.split(" - ")[0].split() for line in table]
+    covering = [fields for fields in entries if directory.is_relative_to(unescaped(fields[4]))]
+    innermost = max(covering, key=lambda fields: len(fields[4]))  # of stacked mounts, the last is on top
+    innermost = [fields for fields in covering if fields[4] == innermost[4]][-1]
+    if any(field.startswith("shared:") for field in innermost[6:]):
         return
-    if unescaped(own[4]) != str(directory):
+    if unescaped(innermost[4]) != str(directory):
         mount(str(directory), directory, flags=MS_BIND | MS_REC)
     mount("none", directory, flags=MS_SHARED)
 
 
 def unescaped(point: str) -> str:
-    """A path of /proc/self/mountinfo."""
+    """Decode the escapes in a path from /proc/self/mountinfo."""
     return point.encode("latin-1").decode("unicode_escape") if "\\" in point else point
 
 
 def mounts_below(root: Path) -> list[Path]:
     """Mount points below a directory, deepest first."""
     prefix = f"{root}/"
-    found = []
+    points = []
     with Path("/proc/self/mountinfo").open(encoding="utf-8") as table:
         for line in table:
             point = unescaped(line.split(" ", 5)[4])
             if point.startswith(prefix):
-                found.append(Path(point))
-    return sorted(found, key=lambda path: len(path.parts), reverse=True)
+                points.append(Path(point))
+    return sorted(points, key=lambda path: len(path.parts), reverse=True)
 
 
 def mounts_of(device: int) -> list[Path]:

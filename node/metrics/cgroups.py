@@ -95,12 +95,12 @@ class Cgroup:
 
     @property
     def working_set(self) -> int:
-        """What cannot be given back without swapping: what Kubernetes reports and evicts by."""
+        """The memory that cannot be reclaimed without swapping. Kubernetes reports it and evicts by it."""
         return max(0, self.memory_usage - self.inactive_file)
 
 
 def parse_1(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | None:
-    """A group of version 1, from the contents of its files by name (`FULL_1`, or `BRIEF_1`); None: it is gone."""
+    """Parse the files of a v1 cgroup (`FULL_1` or `BRIEF_1`). Return None if the cgroup is gone."""
     usage = files.get("memory.usage_in_bytes", "")
     if not (usage if has_memory else files.get("cpuacct.usage", "")).strip():
         return None
@@ -148,7 +148,7 @@ def parse_1(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | No
 
 
 def parse_2(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | None:
-    """A group of version 2, likewise (`FULL_2`, or `BRIEF_2`)."""
+    """Parse the files of a v2 cgroup (`FULL_2` or `BRIEF_2`). Return None if the cgroup is gone."""
     usage = files.get("memory.current", "")
     if not (usage if has_memory else files.get("cpu.stat", "")).strip():
         return None
@@ -192,7 +192,7 @@ def parse_2(files: Mapping[str, str], *, has_memory: bool = True) -> Cgroup | No
 
 
 def number(text: str) -> int:
-    """A file of one number; 0 when it is empty, says "max", or a number that means no limit."""
+    """Parse a file with one number. Return 0 if it is empty or means "no limit"."""
     text = text.strip()
     try:
         value = int(text)
@@ -202,15 +202,15 @@ def number(text: str) -> int:
 
 
 def keyed(text: str) -> dict[str, int]:
-    """A file of lines "key number"; lines of another form are skipped."""
-    found: dict[str, int] = {}
+    """Parse lines of the form "key number", skipping all others."""
+    values: dict[str, int] = {}
     for line in text.splitlines():
         key, _, value = line.partition(" ")
         try:
-            found[key] = int(value)
+            values[key] = int(value)
         except ValueError:
             continue
-    return found
+    return values
 
 
 def shares_of_weight(weight: int) -> int:
@@ -223,21 +223,21 @@ def shares_of_weight(weight: int) -> int:
 
 
 def _blkio(text: str) -> dict[str, int]:
-    """Lines "8:0 Read 4096" by operation, over all devices."""
-    found: dict[str, int] = {}
+    """Sum lines like "8:0 Read 4096" by operation, over all devices."""
+    totals: dict[str, int] = {}
     for line in text.splitlines():
         parts = line.split()
         if len(parts) == 3 and parts[2].isdecimal():
-            found[parts[1]] = found.get(parts[1], 0) + int(parts[2])
-    return found
+            totals[parts[1]] = totals.get(parts[1], 0) + int(parts[2])
+    return totals
 
 
 def _io(text: str) -> dict[str, int]:
-    """Lines "8:0 rbytes=4096 wbytes=0 …" by name, over all devices."""
-    found: dict[str, int] = {}
+    """Sum lines like "8:0 rbytes=4096 wbytes=0 …" by name, over all devices."""
+    totals: dict[str, int] = {}
     for line in text.splitlines():
         for pair in line.split()[1:]:
             name, _, value = pair.partition("=")
             if value.isdecimal():
-                found[name] = found.get(name, 0) + int(value)
-    return found
+                totals[name] = totals.get(name, 0) + int(value)
+    return totals

@@ -1,8 +1,8 @@
 """Measures the usage of PersistentVolumeClaims, for `kubelet_volume_stats_*`, the Summary API and `steer get pvc`. A
 pod whose claim exceeds its capacity gets an event.
 
-Each volume's plug-in is asked every few seconds; one that takes long, because it has to count files or its driver is
-slow, in proportion less often. One that does not answer does not delay the others.
+Each volume's plug-in is polled periodically. A volume that is slow to measure (files must be counted, or its driver is
+slow) is polled proportionally less often. A measurement that hangs is abandoned after a timeout.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
 class _Measured:
     """One claim; `due` is the monotonic time of the next measurement."""
 
-    fullness: VolumeUsage
+    usage: VolumeUsage
     at: str
     due: float
 
@@ -71,7 +71,7 @@ class ClaimUsage:
         self._in_thread = in_thread
         self._clock = clock
         self._sleep = sleep
-        self._found: dict[str, _Measured] = {}  # by claim, "namespace/name"
+        self._measurements: dict[str, _Measured] = {}  # by claim, "namespace/name"
 
     async def run(self) -> None:
         """Measure until cancelled."""
@@ -80,17 +80,16 @@ class ClaimUsage:
             await self._sleep(PERIOD_S)
 
     async def measure_due_claims(self) -> None:
-        """Measure what is due."""
-        found: dict[str, _Measured] = {}
+        measurements: dict[str, _Measured] = {}
         for pod in [pod for pod in self._assignments.pods.values() if not pod.finished]:
             for volume in pod.spec.volumes:
                 key = f"{pod.namespace}/{claim_name(pod.name, volume)}"
-                if key in self._assignments.claims and key not in found:
-                    measured = await self._measure(pod, volume, self._found.get(key))
+                if key in self._assignments.claims and key not in measurements:
+                    measured = await self._measure(pod, volume, self._measurements.get(key))
                     if measured is not None:
-                        found[key] = measured
-                        self._record_events(pod, key, measured.fullness)
-        self._found = found
+                        measurements[key] = measured
+                        self._record_events(pod, key, measured.usage)
+        self._measurements = measurements
 
     async def _measure(self, pod: Pod, volume: Volume, before: _Measured | None) -> _Measured | None:
         began = self._clock.monotonic()
@@ -98,27 +97,27 @@ class ClaimUsage:
             return before
         try:
             async with asyncio.timeout(MEASURE_TIMEOUT_S):
-                fullness = await self._in_thread(self._volumes.measure, pod, volume)
+                usage = await self._in_thread(self._volumes.measure, pod, volume)
         except (OSError, TimeoutError, LookupError, ValueError) as error:
             log.debug("cannot measure the usage of volume %s of pod %s: %s", volume.name, pod.key, error)
             return None
-        if fullness is None:
+        if usage is None:
             return None
         now = self._clock.monotonic()
-        return _Measured(fullness, rfc3339(self._clock.now()), now + IDLE_FACTOR * (now - began))
+        return _Measured(usage, rfc3339(self._clock.now()), now + IDLE_FACTOR * (now - began))
 
-    def _record_events(self, pod: Pod, key: str, found: VolumeUsage) -> None:
-        """Events when a volume that is only watched holds too much, and when one can't grow in use."""
+    def _record_events(self, pod: Pod, key: str, usage: VolumeUsage) -> None:
+        """Record events for a local volume that exceeds its capacity or cannot be expanded while mounted."""
         claim = self._assignments.claims[key]
         volume = self._assignments.volumes.get(claim.spec.volume_name)
         if volume is None or not is_local(volume):
             return
-        if found.used > found.capacity:
-            size, used = (quantity.render("storage", amount) for amount in (found.capacity, found.used))
+        if usage.used > usage.capacity:
+            size, used = (quantity.render("storage", amount) for amount in (usage.capacity, usage.used))
             text = f'The volume of claim "{claim.name}" uses {used}, which exceeds its capacity of {size}'
             self._events.pod(pod, "VolumeConditionAbnormal", text, warning=True)
         capacity = str(volume.spec.get("capacity", {}).get("storage", "0"))
-        if found.capacity < quantity.units(capacity):
+        if usage.capacity < quantity.units(capacity):
             text = (
                 f'The volume of claim "{claim.name}" cannot be expanded to {capacity} while it is mounted. '
                 "Restart its pods to finish the expansion"
@@ -126,47 +125,49 @@ class ClaimUsage:
             self._events.pod(pod, "FileSystemResizeRequired", text)
 
     def render(self) -> bytes:
-        """The series, for the agent's own page."""
+        """Render the series for the agent's /metrics."""
         page = Page(FAMILIES)
-        for key, measured in sorted(self._found.items()):
+        for key, measured in sorted(self._measurements.items()):
             namespace, _, name = key.partition("/")
-            of_claim = labels({"namespace": namespace, "persistentvolumeclaim": name})
-            one = measured.fullness
-            values = (one.capacity, one.used, one.available, one.inodes, one.inodes_used, one.inodes_free)
+            claim_labels = labels({"namespace": namespace, "persistentvolumeclaim": name})
+            usage = measured.usage
+            values = (usage.capacity, usage.used, usage.available, usage.inodes, usage.inodes_used, usage.inodes_free)
             for family, value in zip(FAMILIES, values, strict=True):
-                page.add(family, of_claim, value)
+                page.add(family, claim_labels, value)
         return page.text().encode()
 
     def samples(self) -> Sequence[node_pb2.ClaimSample]:
-        """For the leader."""
-        found = []
-        for key, measured in self._found.items():
+        """Return the samples to report to the leader."""
+        samples = []
+        for key, measured in self._measurements.items():
             namespace, _, name = key.partition("/")
-            one = measured.fullness
-            sizes = {"capacity_bytes": one.capacity, "used_bytes": one.used, "available_bytes": one.available}
-            found.append(node_pb2.ClaimSample(namespace=namespace, name=name, watched_only=not one.enforced, **sizes))
-        return found
+            usage = measured.usage
+            sizes = {"capacity_bytes": usage.capacity, "used_bytes": usage.used, "available_bytes": usage.available}
+            samples.append(
+                node_pb2.ClaimSample(namespace=namespace, name=name, watched_only=not usage.enforced, **sizes)
+            )
+        return samples
 
     def of_pod(self, key: str) -> Sequence[Mapping[str, Any]]:
-        """The volumes of a pod's claims, as the kubelet's summary has them (VolumeStats)."""
+        """Return the volumes of a pod's claims, as the kubelet's summary has them (VolumeStats)."""
         pod = self._assignments.pods.get(key)
-        found = []
+        stats = []
         for volume in pod.spec.volumes if pod is not None else ():
             assert pod is not None
             name = claim_name(pod.name, volume)
-            if (measured := self._found.get(f"{pod.namespace}/{name}")) is not None:
-                one = measured.fullness
-                found.append(
+            if (measured := self._measurements.get(f"{pod.namespace}/{name}")) is not None:
+                usage = measured.usage
+                stats.append(
                     {
                         "name": volume.name,
                         "pvcRef": {"name": name, "namespace": pod.namespace},
                         "time": measured.at,
-                        "availableBytes": one.available,
-                        "capacityBytes": one.capacity,
-                        "usedBytes": one.used,
-                        "inodesFree": one.inodes_free,
-                        "inodes": one.inodes,
-                        "inodesUsed": one.inodes_used,
+                        "availableBytes": usage.available,
+                        "capacityBytes": usage.capacity,
+                        "usedBytes": usage.used,
+                        "inodesFree": usage.inodes_free,
+                        "inodes": usage.inodes,
+                        "inodesUsed": usage.inodes_used,
                     }
                 )
-        return found
+        return stats

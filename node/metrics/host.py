@@ -38,7 +38,7 @@ class Interface:
 
 @dataclass(frozen=True, slots=True)
 class Filesystem:
-    """What one file system, or one writable layer in it, takes. 0 of `capacity`: it has none of its own."""
+    """The usage of a file system, or of a writable layer in one. A layer has `capacity` 0."""
 
     used: int
     inodes_used: int
@@ -49,20 +49,20 @@ class Filesystem:
 
 
 def parse_net_dev(text: str) -> list[Interface]:
-    """/proc/net/dev (also of another process: its namespace's), without the loopback interface."""
-    found = []
+    """Parse /proc/PID/net/dev, skipping the loopback interface."""
+    interfaces = []
     for line in text.splitlines():
         name, colon, counters = line.partition(":")
         fields = counters.split()
         if not colon or len(fields) < 16 or name.strip() == LOOPBACK:
             continue
         values = [int(field) for field in fields]
-        found.append(Interface(name.strip(), *values[0:4], *values[8:12]))
-    return found
+        interfaces.append(Interface(name.strip(), *values[0:4], *values[8:12]))
+    return interfaces
 
 
 def parse_cpu(text: str) -> Cgroup:
-    """/proc/stat's first line: time that the machine's processors were not idle."""
+    """Parse the non-idle CPU time from the first line of /proc/stat."""
     fields = text.partition("\n")[0].split()
     if len(fields) < 8 or fields[0] != "cpu":
         return Cgroup()
@@ -77,16 +77,16 @@ def parse_cpu(text: str) -> Cgroup:
 
 def parse_meminfo(text: str) -> dict[str, int]:
     """/proc/meminfo in bytes."""
-    found = {}
+    sizes = {}
     for line in text.splitlines():
         name, colon, value = line.partition(":")
         if colon and value.split():
-            found[name] = int(value.split()[0]) << 10
-    return found
+            sizes[name] = int(value.split()[0]) << 10
+    return sizes
 
 
 def machine(stat: str, meminfo: str, vmstat: str) -> Cgroup:
-    """The whole machine as if it were a cgroup."""
+    """Return the whole machine as if it were a cgroup."""
     cpu, memory, faults = parse_cpu(stat), parse_meminfo(meminfo), cgroups.keyed(vmstat)
     return Cgroup(
         cpu_ns=cpu.cpu_ns,
@@ -104,7 +104,7 @@ def machine(stat: str, meminfo: str, vmstat: str) -> Cgroup:
 
 
 def filesystem(path: Path) -> Filesystem:
-    """The file system that a path is on. Raises OSError."""
+    """Return the file system that a path is on. Raises OSError."""
     usage, inodes = shutil.disk_usage(path), os.statvfs(path)
     return Filesystem(
         usage.used, inodes.f_files - inodes.f_ffree, usage.total, usage.free, inodes.f_files, inodes.f_ffree
@@ -119,7 +119,7 @@ class DeletedFile(NamedTuple):
 
 
 class Host:
-    """Reads what the parsers parse. Everything here blocks for microseconds; a whole round belongs in a thread."""
+    """Reads the statistics files. Each call blocks briefly, so run a whole round in a thread."""
 
     def __init__(
         self, node_cgroup: str = "/", root: Path = trees.ROOT, proc: Path = Path("/proc"), data_dir: Path = Path("/")
@@ -132,7 +132,7 @@ class Host:
         self._data_dir = data_dir
 
     def cgroup(self, path: str, *, full: bool = False) -> Cgroup | None:
-        """A reading of one cgroup; None: it is gone."""
+        """Return a reading of one cgroup; None: it is gone."""
         if self.version == 2:
             return cgroups.parse_2(
                 self._files(path, cgroups.FULL_2 if full else cgroups.BRIEF_2), has_memory=self._has_memory
@@ -142,29 +142,31 @@ class Host:
         )
 
     def node(self, *, full: bool = False) -> Cgroup | None:
-        """A reading of the node."""
-        if self.node_cgroup != "/" and (found := self.cgroup(self.node_cgroup, full=full)) is not None:
-            return found
+        """Return a reading of the node."""
+        if self.node_cgroup != "/" and (reading := self.cgroup(self.node_cgroup, full=full)) is not None:
+            return reading
         vmstat = _text(f"{self._proc}/vmstat") if full else ""
         return machine(_text(f"{self._proc}/stat"), _text(f"{self._proc}/meminfo"), vmstat)
 
     def memory(self) -> Mapping[str, int]:
-        """The machine's memory, as /proc/meminfo has it."""
+        """Return the machine's memory, as /proc/meminfo has it."""
         return parse_meminfo(_text(f"{self._proc}/meminfo"))
 
     def network(self, pid: int = 0) -> list[Interface] | None:
-        """The interfaces of a process' network namespace (0: the agent's); None: it is gone, or shares the agent's."""
+        """Return the interfaces of a process' network namespace (0: the agent's); None: it is gone, or shares the
+        agent's.
+        """
         if pid and self._namespace(pid) in (0, self._namespace(0)):
             return None
         text = _text(f"{self._proc}/{pid or 'self'}/net/dev")
         return parse_net_dev(text) if text else None
 
     def disk(self) -> Filesystem:
-        """The file system that the agent's data is on."""
+        """Return the file system that the agent's data is on."""
         return filesystem(self._data_dir)
 
     def open_files(self, path: str) -> tuple[int, int]:
-        """How many files, and sockets among them, the processes of a cgroup have open."""
+        """Count the open files of a cgroup's processes, and the sockets among them."""
         controller = "" if self.version == 2 else "pids/"
         files = sockets = 0
         for pid in _text(f"{self._root}/{controller}{path.lstrip('/')}/cgroup.procs").split():
@@ -174,11 +176,13 @@ class Host:
                     files += 1
                     sockets += os.readlink(directory + number).startswith("socket:")  # noqa: PTH115
             except OSError:
-                continue  # it ended, or closed one, just now
+                continue  # the process has just exited or closed a file
         return files, sockets
 
     def deleted_files(self, path: str) -> list[DeletedFile]:
-        """The files that are deleted but still use disk space, because a process in or below a cgroup has them open."""
+        """Return the files that are deleted but still use disk space, because a process in or below a cgroup has them
+        open.
+        """
         controller = "" if self.version == 2 else "pids/"
         files = {}
         for directory, _, _ in os.walk(f"{self._root}/{controller}{path.lstrip('/')}"):
@@ -213,7 +217,7 @@ def _deleted(descriptors: Path) -> Iterator[os.stat_result]:
 
 
 def _text(path: str) -> str:
-    """A file's text; empty when it is not there. Plain calls: pathlib and the text layer would cost more than the kernel does."""
+    """Read a file, or return "" if it is missing. Uses os calls, because pathlib would cost more than the read."""
     try:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:

@@ -1,7 +1,7 @@
 """The agent's metrics under the kubelet's names, so that existing dashboards and alerts work.
 
-They are made of what the agent counts anyway (`agent`, `node.runtime.metrics`) on each scrape. What a kubelet
-counts of parts that the agent does not have (its PLEG, its volume manager's loop) has no series here.
+Each scrape derives them from the agent's own metrics (`agent`, `node.runtime.metrics`). There are no series for kubelet
+components that the agent does not have (the PLEG, the volume manager's loop).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ OPERATIONS: Final[Mapping[str, str]] = {
 
 
 class KubeletSeries(Collector):
-    """What is on /metrics. `containers`: how many run, and how many have ended, of each pod."""
+    """Collects the kubelet's series. `containers` returns each pod's numbers of running and exited containers."""
 
     def __init__(self, node: str, phase: Histogram, containers: Callable[[], Iterable[tuple[int, int]]]) -> None:
         self._node = node
@@ -32,7 +32,6 @@ class KubeletSeries(Collector):
         self._containers = containers
 
     def collect(self) -> Iterator[Metric]:
-        """The series as they are now."""
         name = GaugeMetricFamily("kubelet_node_name", "The node's name. The count is always 1.", labels=["node"])
         name.add_metric([self._node], 1)
         yield name
@@ -79,16 +78,16 @@ def _runtime_operations() -> Iterator[Metric]:
         "kubelet_runtime_operations_errors", "Cumulative number of runtime operation errors.", labels=["operation_type"]
     )
     failures = (sample for metric in runtime.FAILURES.collect() for sample in metric.samples)
-    errors.add_metric(["start_container"], sum(one.value for one in failures if one.name.endswith("_total")))
+    errors.add_metric(["start_container"], sum(sample.value for sample in failures if sample.name.endswith("_total")))
     yield errors
 
 
-def _copy(source: Histogram, to: Metric, relabel: Callable[[Mapping[str, str]], dict[str, str] | None]) -> None:
-    """Add a histogram's samples; `relabel` gives a series other labels, or leaves it out by None."""
+def _copy(source: Histogram, target: Metric, relabel: Callable[[Mapping[str, str]], dict[str, str] | None]) -> None:
+    """Copy a histogram's samples. `relabel` returns a series' new labels, or None to skip it."""
     for metric in source.collect():
         for sample in metric.samples:
             labels = relabel(sample.labels)
             suffix = sample.name.removeprefix(metric.name)
             if labels is not None and suffix != "_created":
                 bucket = {"le": sample.labels["le"]} if "le" in sample.labels else {}
-                to.add_sample(to.name + suffix, labels | bucket, sample.value)
+                target.add_sample(target.name + suffix, labels | bucket, sample.value)

@@ -76,7 +76,7 @@ class PageSources:
 
 
 class Pages:
-    """The pages of one agent. Rendering runs in a thread: it takes milliseconds that pods' life cycles should not wait for."""
+    """Serves the agent's endpoints. Metrics are rendered in a thread, so that pod workers are not delayed."""
 
     def __init__(self, metrics: NodeMetrics, reader: Reader, sources: PageSources) -> None:
         self._metrics = metrics
@@ -85,11 +85,11 @@ class Pages:
         self._rates = Rates()
 
     async def page(self, path: str, query: str = "") -> Response:
-        """The page of a path, without slashes around it."""
+        """Return the response for a path."""
         sources = self._sources
         match path.strip("/"):
             case "metrics":
-                return Response(200, exposition.CONTENT_TYPE, await asyncio.to_thread(self._own))
+                return Response(200, exposition.CONTENT_TYPE, await asyncio.to_thread(self._agent_metrics))
             case "metrics/probes":
                 return Response(200, exposition.CONTENT_TYPE, generate_latest(self._metrics.of_containers.registry))
             case "healthz":
@@ -128,12 +128,12 @@ class Pages:
             text = await asyncio.to_thread(resource.render, readings)
         else:
             brief = parse_qs(query).get("only_cpu_and_memory", [""])[0].lower() in TRUE
-            found = summary.document(readings, self._sources.node, self._rates, only_cpu_and_memory=brief)
-            for pod in found["pods"] if not brief else ():
+            document = summary.document(readings, self._sources.node, self._rates, only_cpu_and_memory=brief)
+            for pod in document["pods"] if not brief else ():
                 pod["volume"] += self._sources.volumes(f"{pod['podRef']['namespace']}/{pod['podRef']['name']}")
-            return Response(200, JSON, msgspec.json.encode(found))
+            return Response(200, JSON, msgspec.json.encode(document))
         return Response(200, exposition.CONTENT_TYPE, text.encode())
 
-    def _own(self) -> bytes:
-        """The agent's own, and those of the runtime, the network and the process, which live in the default registry."""
+    def _agent_metrics(self) -> bytes:
+        """Render the agent's registry, the default registry (runtime, network, process) and the claims' series."""
         return generate_latest(self._metrics.registry) + generate_latest(REGISTRY) + self._sources.claims()

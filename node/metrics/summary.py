@@ -15,7 +15,7 @@ from node.metrics.host import Filesystem, Interface
 from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
 from steersman.clock import rfc3339
 
-SHORTEST_S: Final = 1.0  # between readings that a rate is made of
+MIN_RATE_INTERVAL_S: Final = 1.0  # between readings that a rate is made of
 
 Document = dict[str, Any]
 
@@ -27,33 +27,33 @@ class Rates:
         self._before: dict[str, tuple[dt.datetime, int, int]] = {}  # by path: at, counter, the last rate
 
     def of(self, path: str, at: dt.datetime, cgroup: Cgroup) -> int | None:
-        """Billionths of a core since the reading before this; None: there was none."""
+        """Return the nanocores used since the previous reading, or None if there is no rate yet."""
         before = self._before.get(path)
         if before is None or cgroup.cpu_ns < before[1]:
             self._before[path] = at, cgroup.cpu_ns, -1
             return None
         span = (at - before[0]).total_seconds()
-        if span < SHORTEST_S:
+        if span < MIN_RATE_INTERVAL_S:
             return before[2] if before[2] >= 0 else None
         rate = int((cgroup.cpu_ns - before[1]) / span)
         self._before[path] = at, cgroup.cpu_ns, rate
         return rate
 
     def retain(self, paths: set[str]) -> None:
-        """Forget all others."""
-        self._before = {path: kept for path, kept in self._before.items() if path in paths}
+        """Forget all cgroups except these."""
+        self._before = {path: reading for path, reading in self._before.items() if path in paths}
 
 
 def document(readings: Readings, node_name: str, rates: Rates, *, only_cpu_and_memory: bool = False) -> Document:
-    """The summary."""
+    """Build the Summary document."""
     at, node = readings.at, readings.node
-    shown = _SummaryBuilder(at, rates, node, only_cpu_and_memory)
-    pods = [shown.pod(pod) for pod in readings.pods]
+    builder = _SummaryBuilder(at, rates, node, only_cpu_and_memory)
+    pods = [builder.pod(pod) for pod in readings.pods]
     rates.retain(
         {node.path, *(pod.path for pod in readings.pods), *(c.path for pod in readings.pods for c in pod.containers)}
     )
     stats: Document = {"nodeName": node_name, "startTime": rfc3339(node.started_at)}
-    stats |= shown.cpu_and_memory(node.path, node.cgroup, available=max(0, node.memory - node.cgroup.working_set))
+    stats |= builder.cpu_and_memory(node.path, node.cgroup, available=max(0, node.memory - node.cgroup.working_set))
     if not only_cpu_and_memory:
         stats["network"] = _network(at, node.interfaces)
         stats["fs"] = _disk(at, node.disk, node.disk)
@@ -62,7 +62,7 @@ def document(readings: Readings, node_name: str, rates: Rates, *, only_cpu_and_m
 
 
 class _SummaryBuilder:
-    """What the parts of one summary share."""
+    """Builds the parts of one summary."""
 
     def __init__(self, at: dt.datetime, rates: Rates, node: NodeReading, brief: bool) -> None:
         self._at = at
@@ -81,19 +81,20 @@ class _SummaryBuilder:
             return stats
         if pod.interfaces is not None:
             stats["network"] = _network(self._at, pod.interfaces)
-        taken = [part for c in pod.containers for part in (c.layer, c.logs) if part is not None]
-        taken += [volume.taken for volume in pod.volumes if not volume.taken.capacity]
+        usage = [part for c in pod.containers for part in (c.layer, c.logs) if part is not None]
+        usage += [volume.taken for volume in pod.volumes if not volume.taken.capacity]
         stats["volume"] = [
-            {"name": one.name, **_disk(self._at, one.taken, self._own(one.taken))} for one in pod.volumes
+            {"name": volume.name, **_disk(self._at, volume.taken, self._filesystem_of(volume.taken))}
+            for volume in pod.volumes
         ]
-        used = Filesystem(sum(part.used for part in taken), sum(part.inodes_used for part in taken))
+        used = Filesystem(sum(part.used for part in usage), sum(part.inodes_used for part in usage))
         stats["ephemeral-storage"] = _disk(self._at, used, self._node.disk)
         stats["process_stats"] = {"process_count": sum(c.cgroup.processes for c in pod.containers)}
         return stats
 
-    def _own(self, taken: Filesystem) -> Filesystem:
-        """The file system that something is in: its own, or the node's."""
-        return taken if taken.capacity else self._node.disk
+    def _filesystem_of(self, usage: Filesystem) -> Filesystem:
+        """Return a volume's own file system if it has one, else the node's."""
+        return usage if usage.capacity else self._node.disk
 
     def _container(self, reading: ContainerReading) -> Document:
         stats: Document = {"name": reading.name, "startTime": rfc3339(reading.container.started_at)}
@@ -127,27 +128,27 @@ class _SummaryBuilder:
 
 
 def _network(at: dt.datetime, interfaces: Sequence[Interface]) -> Document:
-    every = [
+    all_stats = [
         {
-            "name": one.name,
-            "rxBytes": one.rx_bytes,
-            "rxErrors": one.rx_errors,
-            "txBytes": one.tx_bytes,
-            "txErrors": one.tx_errors,
+            "name": interface.name,
+            "rxBytes": interface.rx_bytes,
+            "rxErrors": interface.rx_errors,
+            "txBytes": interface.tx_bytes,
+            "txErrors": interface.tx_errors,
         }
-        for one in interfaces
+        for interface in interfaces
     ]
-    main = next((one for one in every if one["name"] == "eth0"), every[0] if every else {})
-    return {"time": rfc3339(at), **main, "interfaces": every}
+    main = next((stats for stats in all_stats if stats["name"] == "eth0"), all_stats[0] if all_stats else {})
+    return {"time": rfc3339(at), **main, "interfaces": all_stats}
 
 
-def _disk(at: dt.datetime, taken: Filesystem, disk: Filesystem) -> Document:
+def _disk(at: dt.datetime, usage: Filesystem, disk: Filesystem) -> Document:
     return {
         "time": rfc3339(at),
         "availableBytes": disk.available,
         "capacityBytes": disk.capacity,
-        "usedBytes": taken.used,
+        "usedBytes": usage.used,
         "inodesFree": disk.inodes_free,
         "inodes": disk.inodes,
-        "inodesUsed": taken.inodes_used,
+        "inodesUsed": usage.inodes_used,
     }

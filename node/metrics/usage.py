@@ -1,8 +1,8 @@
 """Takes one snapshot of the resource usage on a node, from which all metrics endpoints are rendered.
 
-`Reader.read` reads every cgroup whole, in a thread; requests that come together share a round. What takes long
-is kept for a minute, as in cAdvisor: how much the containers' writable layers hold, which containerd finds by walking
-them, and volumes (`volumes`). Nothing is read while nobody asks.
+`Reader.read` reads all cgroups in a thread, and concurrent requests share one round. Slow measurements are cached for a
+minute, as in cAdvisor: the sizes of writable layers, which containerd has to walk, and of volumes (`volumes`). Nothing
+is read without a request.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class NodeReading:
 
 @dataclass(frozen=True, slots=True)
 class Readings:
-    """Everything at one time."""
+    """The readings of the node and its pods at one time."""
 
     at: dt.datetime
     node: NodeReading
@@ -86,7 +86,7 @@ class Readings:
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """What the machine has, as the agent reported it."""
+    """The node's capacity, as the agent reported it."""
 
     cpus: int
     memory: int
@@ -119,7 +119,7 @@ class Reader:
         self._started = clock.now()
 
     async def read(self) -> Readings:
-        """Everything, as of at most a second ago. Raises RuntimeFailure."""
+        """Return readings that are at most a second old. Raises RuntimeFailure."""
         async with self._round:
             now = self._clock.monotonic()
             if self._last is None or now - self._last[0] > SHARED_S:
@@ -130,26 +130,32 @@ class Reader:
 
     async def _walk(self, running: Sequence[str], now: float) -> None:
         """Measure the layers whose size is out of date."""
-        self._layers = {found: kept for found in running if (kept := self._layers.get(found)) is not None}
-        due = [found for found in running if found not in self._layers or now - self._layers[found][0] > LAYERS_S]
+        self._layers = {
+            container_id: cached for container_id in running if (cached := self._layers.get(container_id)) is not None
+        }
+        due = [
+            container_id
+            for container_id in running
+            if container_id not in self._layers or now - self._layers[container_id][0] > LAYERS_S
+        ]
 
         async def walk(container_id: str) -> None:
             async with self._walking:
                 try:
-                    taken = await self._runtime.layer(container_id)
+                    usage = await self._runtime.layer(container_id)
                 except RuntimeFailure:
-                    return  # it, or the runtime, is just going away: the next round will find out
-            self._layers[container_id] = now, Filesystem(taken.size_bytes, taken.inodes)
+                    return  # the container or the runtime is stopping; the next round tries again
+            self._layers[container_id] = now, Filesystem(usage.size_bytes, usage.inodes)
 
         await asyncio.gather(*map(walk, due))
 
     def _read(self, running: Sequence[Container]) -> Readings:
-        """In a thread."""
+        """Read the node and all running containers. Blocks."""
         pods: dict[str, list[ContainerReading]] = {}
         for container in running:
-            found = self._container(container)
-            if found is not None:
-                pods.setdefault(container.key.pod_uid, []).append(found)
+            reading = self._container(container)
+            if reading is not None:
+                pods.setdefault(container.key.pod_uid, []).append(reading)
         self._volumes.retain(set(pods))
         return Readings(self._clock.now(), self._node(), [self._pod(uid, parts) for uid, parts in pods.items()])
 
@@ -158,8 +164,8 @@ class Reader:
         cgroup = self._host.cgroup(path, full=True)
         if cgroup is None:
             return None
-        kept = self._layers.get(container.id)
-        layer = kept[1] if kept is not None else None
+        cached = self._layers.get(container.id)
+        layer = cached[1] if cached is not None else None
         logs = _logs(self._logs_root, container.key)
         return ContainerReading(container, path, cgroup, layer, logs, *self._host.open_files(path))
 
@@ -167,7 +173,7 @@ class Reader:
         path = pod_path(self._parent, uid)
         first = min(parts, key=lambda part: part.container.started_at).container
         interfaces = next(
-            (found for part in parts if (found := self._host.network(part.container.pid)) is not None), None
+            (counters for part in parts if (counters := self._host.network(part.container.pid)) is not None), None
         )
         cgroup = self._host.cgroup(path, full=True) or Cgroup()
         volumes = self._volumes.of(uid, self._clock.monotonic())
@@ -190,7 +196,7 @@ class Reader:
 
 
 def _logs(root: Path, key: ContainerKey) -> Filesystem | None:
-    """What a container's logs take, rotated ones included; None: there are none."""
+    """Return the disk usage of a container's logs, including rotated files, or None without logs."""
     size = count = 0
     try:
         with os.scandir(log_directory(root, key)) as entries:

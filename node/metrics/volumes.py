@@ -1,8 +1,8 @@
 """Measures the disk usage of pods' volumes.
 
-Each lies in a directory of its pod's. One that is a file system of its own (an emptyDir in memory, a Secret) is asked;
-of any other the whole tree is walked, as the kubelet does, and the sum kept for a minute. A hostPath belongs to the
-host and is not measured. This blocks, so call it in a thread.
+Each volume is in its pod's directory. A separate file system (an emptyDir in memory, a Secret) reports its own usage.
+Any other volume is walked, as the kubelet does, and the sum is cached for a minute. A hostPath belongs to the host and
+is not measured. This blocks, so call it in a thread.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final
 from node.metrics.host import Filesystem, filesystem
 from node.volumes.usage import tree_size
 
-WALKED_S: Final = 60.0  # how old a sum may be
+CACHE_TTL_S: Final = 60.0  # how old a sum may be
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,35 +32,35 @@ class VolumeReader:
 
     def __init__(self, pods_root: Path) -> None:
         self._root = pods_root
-        self._walked: dict[str, tuple[float, Filesystem]] = {}  # by path: when, and what was found
+        self._walked: dict[str, tuple[float, Filesystem]] = {}  # by path: time and result of the last walk
 
     def of(self, uid: str, now: float) -> Sequence[VolumeReading]:
-        """The volumes of one pod, by name; `now` is monotonic."""
+        """Return the volumes of one pod, by name; `now` is monotonic."""
         directory = self._root / uid / "volumes"
         try:
-            own = os.stat(directory).st_dev  # noqa: PTH116 - one of hundreds in a round
+            parent_device = os.stat(directory).st_dev  # noqa: PTH116 - one of hundreds in a round
             names = sorted(os.listdir(directory))  # noqa: PTH208
         except OSError:
             return ()
-        found = []
+        readings = []
         for name in names:
             path = directory / name
             try:
-                mounted = path.stat().st_dev != own
-                found.append(VolumeReading(name, filesystem(path) if mounted else self._walk(path, now)))
+                mounted = path.stat().st_dev != parent_device
+                readings.append(VolumeReading(name, filesystem(path) if mounted else self._walk(path, now)))
             except OSError:
                 continue  # the pod is being taken down
-        return found
+        return readings
 
     def _walk(self, path: Path, now: float) -> Filesystem:
-        kept = self._walked.get(str(path))
-        if kept is None or now - kept[0] > WALKED_S:
-            kept = self._walked[str(path)] = now, Filesystem(*tree_size(path))
-        return kept[1]
+        cached = self._walked.get(str(path))
+        if cached is None or now - cached[0] > CACHE_TTL_S:
+            cached = self._walked[str(path)] = now, Filesystem(*tree_size(path))
+        return cached[1]
 
     def retain(self, uids: set[str]) -> None:
         """Forget the volumes of all other pods."""
         root = f"{self._root}/"
         self._walked = {
-            path: kept for path, kept in self._walked.items() if path.removeprefix(root).partition("/")[0] in uids
+            path: cached for path, cached in self._walked.items() if path.removeprefix(root).partition("/")[0] in uids
         }

@@ -1,8 +1,7 @@
-"""The node's part in the mesh: which Services are in it, and the certificates of the pods here, which the control plane signs.
+"""The node's part of the mesh: tracks the meshed Services and gets its pods' certificates from the control plane.
 
-There is one for each service account that pods here run as, and one for the node itself; another is fetched when half
-of its life is over. They are kept on disk, so that an agent that starts again has them, also while the control plane is
-away.
+There is one certificate for each service account in use on the node, and one for the node. Each is renewed at half of
+its validity. They are stored on disk, so a restarted agent has them even while the control plane is unavailable.
 """
 
 from __future__ import annotations
@@ -84,11 +83,11 @@ class Mesh:
         self._addresses = addresses
         self._facts = facts
         self._listens = listens
-        self._ask = ask
+        self._request_certificate = ask
         self._clock = clock
         self._changed = changed
         self._in_thread = run_in_thread
-        self._kept = self._load()
+        self._stored = self._load()
         self._cluster_ca = b""
         self._outdated = asyncio.Event()
         self._secured: tuple[tuple[str, ...], object] = ((), None)
@@ -96,33 +95,37 @@ class Mesh:
     # --- which Services ---
 
     def modes(self) -> dict[str, str]:
-        """The Services in the mesh and how, by key."""
+        """Return the mesh mode of each meshed Service, by key."""
         objects = self._assignments.objects
-        labels = {name: one.metadata.labels for name, one in objects["Namespace"].items()}
-        found = ((key, mesh.mode(one, labels.get(one.namespace, {}))) for key, one in objects["Service"].items())
-        return {key: mode for key, mode in found if mode}
+        labels = {name: namespace.metadata.labels for name, namespace in objects["Namespace"].items()}
+        modes = (
+            (key, mesh.mode(service, labels.get(service.namespace, {}))) for key, service in objects["Service"].items()
+        )
+        return {key: mode for key, mode in modes if mode}
 
     def served(self) -> dict[str, str]:
-        """The Services whose clients may be redirected to the proxy."""
+        """Return the Services whose clients may be redirected to the proxy."""
         return self.modes() if self._listens() else {}
 
     # --- for the proxy ---
 
     def member(self) -> Member | None:
-        """All that the proxy must know; None: there is no mesh, or this node cannot take part yet."""
-        from node.envoy.mesh import Member, Ranges  # noqa: PLC0415 - Envoy's messages: only those load them who need them
+        """Return the proxy's mesh settings, or None if there is no mesh or this node cannot join it yet."""
+        from node.envoy.mesh import Member, Ranges  # noqa: PLC0415 - load Envoy's messages only when needed
         from node.envoy.secrets import Pair  # noqa: PLC0415
 
-        facts, modes, kept = self._facts(), self.modes(), self._kept
-        if facts is None or not modes or NODE not in kept.certificates:
+        facts, modes, stored = self._facts(), self.modes(), self._stored
+        if facts is None or not modes or NODE not in stored.certificates:
             return None
         nodes: Mapping[str, Node] = self._assignments.objects["Node"]
-        taking_part = [one.spec.pod_cidr for one in nodes.values() if one.condition(READY) and one.spec.pod_cidr]
-        ranges = tuple(sorted({*taking_part, *((facts.pod_cidr,) if self._listens() else ())}))
+        mesh_cidrs = [node.spec.pod_cidr for node in nodes.values() if node.condition(READY) and node.spec.pod_cidr]
+        ranges = tuple(sorted({*mesh_cidrs, *((facts.pod_cidr,) if self._listens() else ())}))
         if ranges != self._secured[0] or self._secured[1] is None:
             self._secured = ranges, Ranges(ranges)
-        pairs = {account: Pair(one.chain, one.key) for account, one in kept.certificates.items()}
-        bridge, own = gateway(facts.pod_cidr), nodes.get(self._name)
+        pairs = {
+            account: Pair(certificate.chain, certificate.key) for account, certificate in stored.certificates.items()
+        }
+        bridge, own_node = gateway(facts.pod_cidr), nodes.get(self._name)
         identities = {bridge: pairs[NODE], self._address: pairs[NODE]}
         clients: dict[str, list[str]] = {}
         for pod in self._pods():
@@ -135,9 +138,9 @@ class Mesh:
             bridge=bridge,
             namespaces=self.namespaces,
             domain=facts.cluster_domain,
-            authority=kept.authority,
+            authority=stored.authority,
             own=pairs[NODE],
-            zone=own.metadata.labels.get(ZONE_LABEL, "") if own is not None else "",
+            zone=own_node.metadata.labels.get(ZONE_LABEL, "") if own_node is not None else "",
             modes=modes,
             secured=self._secured[1],  # type: ignore[arg-type]
             identities=identities,
@@ -151,7 +154,7 @@ class Mesh:
     # --- certificates ---
 
     def wake(self) -> None:
-        """Pods or Services changed."""
+        """Check the certificates again, after pods or Services changed."""
         self._outdated.set()
 
     def follow_ca(self, ca_pem: bytes) -> None:
@@ -165,9 +168,9 @@ class Mesh:
             self._outdated.clear()
             pause = RENEWAL_CHECK_S
             if self.modes():
-                wanted: dict[str, Pod | None] = {NODE: None, **{account_of(pod): pod for pod in self._pods()}}
+                accounts: dict[str, Pod | None] = {NODE: None, **{account_of(pod): pod for pod in self._pods()}}
                 try:
-                    for account, pod in wanted.items():
+                    for account, pod in accounts.items():
                         if self._is_due(account):
                             await self._fetch(account, pod)
                 except TokenError as error:
@@ -180,7 +183,7 @@ class Mesh:
                 continue
 
     def _is_due(self, account: str) -> bool:
-        certificate = self._kept.certificates.get(account)
+        certificate = self._stored.certificates.get(account)
         if certificate is None or self._cluster_ca not in (b"", certificate.authority):
             return True
         return credentials.renewal_due(certificate.chain, self._clock.now()) <= 0
@@ -191,9 +194,9 @@ class Mesh:
         request = node_pb2.MeshCertificateRequest(csr_pem=csr)
         if pod is not None:
             request.namespace, request.pod, request.pod_uid = pod.namespace, pod.name, pod.uid
-        answer = await self._ask(request)
-        self._kept.authority = answer.ca_pem
-        self._kept.certificates[account] = Certificate(answer.certificate_pem, key, answer.ca_pem)
+        response = await self._request_certificate(request)
+        self._stored.authority = response.ca_pem
+        self._stored.certificates[account] = Certificate(response.certificate_pem, key, response.ca_pem)
         await self._in_thread(self._save)
         self._changed()
 
@@ -205,7 +208,7 @@ class Mesh:
 
     def _save(self) -> None:
         self._file.parent.mkdir(mode=0o700, exist_ok=True)
-        write_atomically(self._file, msgspec.json.encode(self._kept), 0o600)
+        write_atomically(self._file, msgspec.json.encode(self._stored), 0o600)
 
 
 def account_of(pod: Pod) -> str:
@@ -213,7 +216,7 @@ def account_of(pod: Pod) -> str:
 
 
 class NamespaceLinks:
-    """Where the proxy finds the network namespace of a client: a link for each address."""
+    """A directory of symlinks from pod addresses to network namespaces, in which the proxy finds its clients."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder

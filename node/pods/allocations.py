@@ -1,7 +1,7 @@
 """Tracks the CPU and memory allocated to each pod on the node, and the resizes that wait for capacity.
 
-A resize that the node can never fulfil is Infeasible. One that only lacks room now is Deferred and tried again whenever a pod
-gives something back: the most important first (priority, then QoS class, then who waited longest), as the kubelet does it.
+A resize that the node can never fulfil is Infeasible. One that only lacks free capacity is Deferred, and retried
+whenever a pod releases resources. As in the kubelet, the order is priority, then QoS class, then waiting time.
 """
 
 from __future__ import annotations
@@ -33,37 +33,37 @@ class _Waiting:
 
 
 class Allocations:
-    """By pods' uids. Amounts of cpu are thousandths of a core, of memory bytes."""
+    """Allocations by pod uid. CPU is in millicores and memory in bytes."""
 
     def __init__(self) -> None:
-        self._given: dict[str, dict[str, int]] = {}
+        self._allocated: dict[str, dict[str, int]] = {}
         self._waiting: dict[str, _Waiting] = {}
 
     def give(self, pod: Pod) -> None:
         """Record a pod's allocation; it is no longer waiting."""
         self._waiting.pop(pod.uid, None)
-        before = self._given.get(pod.uid, {})
-        now = self._given[pod.uid] = pod_requests(pod)
+        before = self._allocated.get(pod.uid, {})
+        now = self._allocated[pod.uid] = pod_requests(pod)
         if any(now[name] < amount for name, amount in before.items()):
             self._retry()
 
     def release(self, uid: str) -> None:
-        """A pod has ended."""
+        """Release the allocation of a terminated pod."""
         self._waiting.pop(uid, None)
-        if self._given.pop(uid, None) is not None:
+        if self._allocated.pop(uid, None) is not None:
             self._retry()
 
     def refusal(self, pod: Pod, allocatable: Mapping[str, str]) -> Refusal | None:
-        """Why a pod cannot have what it asks for; None: it can. Less than it has is never refused."""
-        held = self._given.get(pod.uid, {})
-        more = {name: amount for name, amount in pod_requests(pod).items() if amount > held.get(name, 0)}
-        capacity = {name: quantity.amount(name, allocatable.get(name, "0")) for name in more}
-        for name, amount in more.items():
+        """Return why a pod's requests cannot be allocated, or None if they can. A decrease is never refused."""
+        current = self._allocated.get(pod.uid, {})
+        increases = {name: amount for name, amount in pod_requests(pod).items() if amount > current.get(name, 0)}
+        capacity = {name: quantity.amount(name, allocatable.get(name, "0")) for name in increases}
+        for name, amount in increases.items():
             if amount > capacity[name]:
                 message = f"Node didn't have enough capacity: {name}, requested: {amount}, capacity: {capacity[name]}"
                 return Refusal(INFEASIBLE, message, name)
-        for name, amount in more.items():
-            used = sum(given[name] for uid, given in self._given.items() if uid != pod.uid)
+        for name, amount in increases.items():
+            used = sum(amounts[name] for uid, amounts in self._allocated.items() if uid != pod.uid)
             if used + amount > capacity[name]:
                 return Refusal(
                     DEFERRED,
@@ -73,7 +73,7 @@ class Allocations:
         return None
 
     def wait(self, pod: Pod, retry: Callable[[], None]) -> None:
-        """Call `retry` whenever there may be room, until the pod is given something, or has ended."""
+        """Call `retry` whenever capacity is freed, until the pod gets an allocation or terminates."""
         self._waiting[pod.uid] = _Waiting((-pod.spec.priority, qos_class(pod) != GUARANTEED), retry)
 
     def _retry(self) -> None:

@@ -1,7 +1,7 @@
 """Which credentials a pod's images are pulled with: its imagePullSecrets, then the node's own Docker configuration.
 
-Both hold them by registry, in one of Docker's two forms. A name may have a path, which must be the beginning of the
-image's, and wildcards in each part of its host (`*.azurecr.io`). The most specific come first, and all that match are tried,
+Both store credentials by scope, in one of Docker's two formats. A scope is a registry with an optional path prefix, and
+each part of its host may have wildcards (`*.azurecr.io`). All matching credentials are tried, the most specific first,
 as the kubelet does (k8s.io/kubernetes/pkg/credentialprovider).
 """
 
@@ -36,15 +36,15 @@ def pull_secrets(pod: Pod, image: str, secrets: Mapping[str, Secret]) -> tuple[r
         RuntimeFailure: the image's name is invalid.
     """
     entries: list[tuple[str, rt.PullSecret]] = []
-    for named in pod.spec.image_pull_secrets:
-        secret = secrets.get(f"{pod.namespace}/{named.name}")
+    for secret_ref in pod.spec.image_pull_secrets:
+        secret = secrets.get(f"{pod.namespace}/{secret_ref.name}")
         if secret is not None:
-            entries += [(place, rt.PullSecret(secret.uid, login)) for place, login in _entries(secret)]
+            entries += [(scope, rt.PullSecret(secret.uid, login)) for scope, login in _entries(secret)]
     return tuple(matching_auths(image, entries))
 
 
 def docker_configs(kubelet_dir: Path) -> tuple[Path, ...]:
-    """Where a node's own credentials may be: the kubelet's place, and what `docker login` wrote for the agent's user."""
+    """Return the paths of the node's Docker configurations: the kubelet's, and that of the agent's user."""
     return kubelet_dir / "config.json", Path.home() / ".docker/config.json"
 
 
@@ -54,42 +54,42 @@ def node_auths(image: str, files: Iterable[Path]) -> list[rt.RegistryAuth]:
     Raises:
         RuntimeFailure: the image's name is invalid.
     """
-    found: list[tuple[str, rt.RegistryAuth]] = []
+    entries: list[tuple[str, rt.RegistryAuth]] = []
     for file in files:
         try:
-            found += _read(file.read_bytes())
+            entries += _read(file.read_bytes())
         except FileNotFoundError:
             continue
         except (OSError, *MALFORMED) as error:
             log.warning("cannot read registry credentials from %s: %s", file, error)
-    return matching_auths(image, found)
+    return matching_auths(image, entries)
 
 
 def matching_auths(image: str, entries: list[tuple[str, T]]) -> list[T]:
-    """The credentials whose place matches an image, the most specific first."""
+    """Return the credentials whose scope matches an image, the most specific first."""
     reference = parse(image)
     entries = sorted(entries, key=lambda entry: entry[0], reverse=True)
-    return [auth for place, auth in entries if matches(place, reference.domain, reference.path)]
+    return [auth for scope, auth in entries if matches(scope, reference.domain, reference.path)]
 
 
-def matches(place: str, domain: str, path: str) -> bool:
-    """Whether credentials for a place ("*.example.org:5000/team") are for an image's registry and repository."""
-    server, _, below = place.partition("/")
+def matches(scope: str, domain: str, path: str) -> bool:
+    """Whether a scope ("*.example.org:5000/team") covers an image's registry and repository."""
+    server, _, path_prefix = scope.partition("/")
     if domain == DEFAULT_DOMAIN and server in DOCKER_HUB_NAMES:
-        return f"library/{below}" == path or path.startswith(below)
+        return f"library/{path_prefix}" == path or path.startswith(path_prefix)
     host, _, port = server.partition(":")
-    wanted_host, _, wanted_port = domain.partition(":")
-    parts, wanted = host.split("."), wanted_host.split(".")
+    image_host, _, image_port = domain.partition(":")
+    parts, image_parts = host.split("."), image_host.split(".")
     return (
-        port == wanted_port
-        and len(parts) == len(wanted)
-        and all(map(fnmatchcase, wanted, parts))
-        and path.startswith(below)
+        port == image_port
+        and len(parts) == len(image_parts)
+        and all(map(fnmatchcase, image_parts, parts))
+        and path.startswith(path_prefix)
     )
 
 
 def _entries(secret: Secret) -> list[tuple[str, rt.RegistryAuth]]:
-    """The credentials in a Secret of type kubernetes.io/dockerconfigjson or kubernetes.io/dockercfg, by place."""
+    """Return the scopes and credentials in a kubernetes.io/dockerconfigjson or kubernetes.io/dockercfg Secret."""
     try:
         if ".dockerconfigjson" in secret.data:
             return _read(base64.b64decode(secret.data[".dockerconfigjson"]))
@@ -104,12 +104,12 @@ def _read(configuration: bytes) -> list[tuple[str, rt.RegistryAuth]]:
 
 
 def parse_auths(entries: Mapping[str, Any]) -> list[tuple[str, rt.RegistryAuth]]:
-    """Docker's `auths` as places and their credentials. An empty entry belongs to a credential helper and is left out."""
+    """Parse Docker's `auths` into scopes and credentials. Empty entries belong to credential helpers and are skipped."""
     return [(place_of(name), rt.RegistryAuth.from_entry(entry)) for name, entry in entries.items() if entry]
 
 
 def place_of(name: str) -> str:
-    """A registry, and a path below it, from Docker's key: "https://index.docker.io/v1/" means the whole registry."""
+    """Convert a key of Docker's `auths` to a scope. "https://index.docker.io/v1/" means the whole registry."""
     server, _, path = name.removeprefix("https://").removeprefix("http://").partition("/")
     for version in ("v1", "v2"):
         path = path.removeprefix(f"{version}/") if path != version else ""

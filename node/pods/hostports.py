@@ -1,7 +1,7 @@
 """Tracks which pod uses which host port.
 
-The scheduler gives a port of a node to one pod alone. A pod that names its node itself bypasses the scheduler, so the
-node refuses it where another runs with the port, as a kubelet does.
+The scheduler avoids host port conflicts. A pod with `nodeName` bypasses the scheduler, so the node also rejects a pod
+whose port is in use, as a kubelet does.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Port = tuple[str, int, str]  # protocol, number, address ("": every one)
 
 
 def ports_of(pod: Pod) -> frozenset[Port]:
-    """The host's ports that a pod asks for."""
+    """Return the host's ports that a pod asks for."""
     return frozenset(
         (port.protocol, port.host_port, "" if port.host_ip in ANY else port.host_ip)
         for container in (*pod.spec.init_containers, *pod.spec.containers)
@@ -35,17 +35,17 @@ class HostPorts:
     def free_for(self, pod: Pod) -> bool:
         """Whether no other pod has a port that this one asks for."""
         others = [port for uid, ports in self._taken.items() if uid != pod.uid for port in ports]
-        return not any(_same(one, other) for one in ports_of(pod) for other in others)
+        return not any(_conflict(port, other) for port in ports_of(pod) for other in others)
 
     def take(self, pod: Pod) -> None:
-        """The pod runs here from now on."""
+        """Reserve a pod's host ports."""
         if ports := ports_of(pod):
             self._taken[pod.uid] = ports
 
     def release(self, uid: str) -> None:
-        """A pod stops: another may have its ports."""
+        """Release a pod's host ports."""
         self._taken.pop(uid, None)
 
 
-def _same(one: Port, other: Port) -> bool:
-    return one[:2] == other[:2] and (one[2] == other[2] or "" in (one[2], other[2]))
+def _conflict(port: Port, other: Port) -> bool:
+    return port[:2] == other[:2] and (port[2] == other[2] or "" in (port[2], other[2]))

@@ -1,9 +1,9 @@
 """Changes a running pod's cpu and memory in place: of its containers (KEP-1287), and of the pod itself (KEP-5419).
 
-    asked for, in the document ─► allocated, when the node has room ─► applied, to the cgroups or by a restart
+    desired, in the pod's spec ─► allocated, when the node has capacity ─► applied, to the cgroups or by a restart
 
-Each of the three is on disk, so an agent that is restarted on the way goes on from there. The conditions PodResizePending
-and PodResizeInProgress show the progress.
+All three states are on disk, so a restarted agent continues the resize. The conditions PodResizePending and
+PodResizeInProgress show the progress.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 
 
 class ResizedPod(PodContext, Protocol):
-    """What a resize asks of its pod: `desired` is the pod as its document says, `pod` as it runs here."""
+    """The pod worker's interface for resizes. `desired` is the pod in the API, and `pod` has the allocated resources."""
 
     desired: Pod
 
@@ -51,7 +51,7 @@ class Resize:
     # --- allocating ---
 
     def decide(self) -> None:
-        """Give the pod what its document asks for, or say why not."""
+        """Allocate the desired resources, or record why that is not possible."""
         pod, host = self._pod, self._pod.host
         if pod.stopping:
             return
@@ -67,24 +67,24 @@ class Resize:
         pod.local.resizes.pop(RESIZE_PENDING, None)
         pod.local.allocated, pod.local.allocated_pod_level = amounts(pod.desired), pod.desired.spec.resources
         pod.follow_document()
-        self._note(RESIZE_IN_PROGRESS, "", "")
+        self._set_condition(RESIZE_IN_PROGRESS, "", "")
         self._record_event("ResizeStarted", "Pod resize started")
         host.allocations.give(pod.pod)
         pod.changed(urgent=True)
-        pod.surroundings_changed()  # files may show the amounts
+        pod.surroundings_changed()  # downward API files may show the resources
 
     def _refused(self, refusal: Refusal) -> None:
         pod = self._pod
         if refusal.reason == DEFERRED:
             pod.host.allocations.wait(pod.desired, self.decide)
-        if self._note(RESIZE_PENDING, refusal.reason, refusal.message):
+        if self._set_condition(RESIZE_PENDING, refusal.reason, refusal.message):
             self._record_event(f"Resize{refusal.reason}", f"Pod resize {refusal.reason}", refusal.message)
             pod.changed(urgent=True)
 
     # --- applying ---
 
     def follow(self) -> None:
-        """Go on, now that something of the pod changed."""
+        """Start applying the allocation if necessary. Call this after any change to the pod."""
         if self._due and (self._task is None or self._task.done()):
             self._task = self._spawn(self._run())
 
@@ -94,19 +94,19 @@ class Resize:
         return (
             pod.sandbox is not None
             and not pod.stopping
-            and (RESIZE_IN_PROGRESS in pod.local.resizes or bool(self._behind()))
+            and (RESIZE_IN_PROGRESS in pod.local.resizes or bool(self._outdated_containers()))
         )
 
-    def _behind(self) -> list[tuple[Container, ContainerLocal]]:
-        """The containers whose resources differ from the pod's allocation."""
-        spec, behind = self._pod.pod.spec, []
+    def _outdated_containers(self) -> list[tuple[Container, ContainerLocal]]:
+        """Return the containers whose resources differ from the pod's allocation."""
+        spec, outdated = self._pod.pod.spec, []
         for container in (*spec.init_containers, *spec.containers):
             local = self._pod.local.find(container.name)
             if local is None or not isinstance(local.state, Running):
                 continue
             if (local.applied, local.applied_pod_level) != (container.resources, spec.resources):
-                behind.append((container, local))
-        return behind
+                outdated.append((container, local))
+        return outdated
 
     async def _run(self) -> None:
         pod, failures = self._pod, 0
@@ -114,14 +114,14 @@ class Resize:
             while self._due:
                 try:
                     if not await pod.unless_stopping(self._apply()):
-                        return  # `follow` is called when what it waits for happens
+                        return  # `follow` is called again when the containers have exited
                 except Stopping:
                     raise
                 except Exception as error:
                     if not isinstance(error, rt.RuntimeFailure):
                         log.exception("pod %s could not be resized", pod.pod.key)
                     failures += 1
-                    if self._note(RESIZE_IN_PROGRESS, "Error", str(error)):
+                    if self._set_condition(RESIZE_IN_PROGRESS, "Error", str(error)):
                         self._record_event("ResizeError", "Pod resize error", str(error))
                         pod.changed(urgent=True)
                     await pod.pause(backoff.retry_delay(failures))
@@ -133,7 +133,7 @@ class Resize:
         pod, runtime = self._pod, self._pod.host.runtime
         await runtime.update_sandbox(pod.pod.uid, bounds(pod.pod, pod.local))  # never less than a container has
         allocated, complete = pod.pod, True
-        for container, local in self._behind():
+        for container, local in self._outdated_containers():
             if _needs_restart(container, allocated.spec.resources, local):
                 pod.renew(container.name, f"Container {container.name} resize requires restart")
                 complete = False
@@ -152,7 +152,7 @@ class Resize:
 
     def _applied(self) -> None:
         pod = self._pod
-        if self._behind() or pod.local.applied_pod_level != pod.pod.spec.resources:
+        if self._outdated_containers() or pod.local.applied_pod_level != pod.pod.spec.resources:
             return  # its allocation changed meanwhile
         if pod.local.resizes.pop(RESIZE_IN_PROGRESS, None) is not None:
             self._record_event("ResizeCompleted", "Pod resize completed")
@@ -160,18 +160,18 @@ class Resize:
 
     # --- reporting ---
 
-    def _note(self, kind: str, reason: str, message: str) -> bool:
+    def _set_condition(self, kind: str, reason: str, message: str) -> bool:
         """Set a condition; return whether it changed."""
-        known, generation = self._pod.local.resizes.get(kind), self._pod.desired.metadata.generation
-        since = known.since if known is not None else rfc3339(self._pod.host.clock.now())
+        previous, generation = self._pod.local.resizes.get(kind), self._pod.desired.metadata.generation
+        since = previous.since if previous is not None else rfc3339(self._pod.host.clock.now())
         new = self._pod.local.resizes[kind] = ResizeLocal(reason, message, generation, since)
-        return new != known
+        return new != previous
 
-    def _record_event(self, reason: str, what: str, error: str = "") -> None:
-        """An event with the resources concerned, as the kubelet words it."""
+    def _record_event(self, reason: str, title: str, error: str = "") -> None:
+        """Record an event that lists the pod's resources, in the kubelet's format."""
         pod = self._pod.desired
         summary: dict[str, Any] = {
-            key: [{"name": one.name, "resources": one.resources.to_dict()} for one in containers]
+            key: [{"name": container.name, "resources": container.resources.to_dict()} for container in containers]
             for key, containers in (("initContainers", pod.spec.init_containers), ("containers", pod.spec.containers))
             if containers
         }
@@ -180,7 +180,7 @@ class Resize:
         summary["generation"] = pod.metadata.generation
         if error:
             summary["error"] = error
-        text = f"{what}: {msgspec.json.encode(summary).decode()}"
+        text = f"{title}: {msgspec.json.encode(summary).decode()}"
         self._pod.host.events.pod(pod, reason, text, warning=bool(error))
 
 

@@ -34,7 +34,7 @@ def pod_of(*names: str, **spec: Any) -> Pod:
 
 
 def pick(pod: Pod, devices: PodDevices, container: str, count: int, healthy: str = "abcde") -> str:
-    options = selection.candidates(pod, devices, container, GPU, list(healthy), selection.held(devices, GPU))
+    options = selection.candidates(pod, devices, container, GPU, list(healthy), selection.allocated(devices, GPU))
     return "".join(selection.choose(options, [], count))
 
 
