@@ -153,7 +153,7 @@ class Parts:
             await self.trash.make_room(volume)  # the trash is built later
 
         self.local_volumes = ProvisionedVolumes(
-            assignments.volumes, self.volumes.made, self.status_changed, in_thread, self.sleep, copy_failed, make_room
+            assignments.volumes, self.volumes.notes, self.status_changed, in_thread, self.sleep, copy_failed, make_room
         )
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
@@ -216,7 +216,7 @@ class Parts:
         self.volume_monitor = VolumeMonitor(
             self.config.name,
             self.assignments.volumes,
-            self.volumes.made,
+            self.volumes.notes,
             self.control.send,
             workers.restart_users,
             in_thread,
@@ -240,7 +240,7 @@ class Parts:
             self.assignments.objects["TrashedVolume"],
             self.assignments.volumes,
             self.assignments.objects["Namespace"],
-            self.volumes.made,
+            self.volumes.notes,
             signals.disk_thresholds,
             self.control.send,
             self.events,
@@ -314,10 +314,10 @@ class Parts:
             claims=self.claim_usage.render,
             volumes=self.claim_usage.of_pod,
             proxy=data_plane.envoy.metrics,
-            stored=partial(volumes_on_disk, self.volumes.made),
+            stored=partial(volumes_on_disk, self.volumes.notes),
         )
         self.pages = Pages(self.metrics, reader, sources)
-        volume_streams = VolumeStreams(self.assignments, self.volumes.made, config.cgroup_parent, self.trash.make_room)
+        volume_streams = VolumeStreams(self.assignments, self.volumes.notes, config.cgroup_parent, self.trash.make_room)
         inspections = InspectionServer(
             self.workers.find,
             self.pod_host.checkpoint.directory,

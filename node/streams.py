@@ -2,8 +2,8 @@
 
 The leader sends `OpenStream`; the agent dials `NodeGateway.Stream` on the session's channel, names the stream and
 serves it. A request that cannot be served is answered with a `Refused` frame that says why in Kubernetes' words. A
-stream that breaks takes with it what was made for it, and nothing else: an exec whose client is gone is killed, a connection
-is closed; a container that someone was attached to goes on.
+broken stream releases only its own resources: an exec process is killed and a forwarded connection is closed, but an
+attached container keeps running.
 """
 
 from __future__ import annotations
@@ -65,40 +65,42 @@ class RefusedError(Exception):
 
 
 def choose_container(pod: Pod, name: str) -> str:
-    """The container that a request means.
+    """Return the requested container's name, or the pod's default container if `name` is empty.
 
     Raises:
         RefusedError: the pod has no container of that name.
     """
-    every = [spec.name for spec in (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)]
+    names = [spec.name for spec in (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)]
     if not name:
-        wanted = pod.metadata.annotations.get(DEFAULT_CONTAINER, "")
-        return wanted if wanted in every else every[0]
-    if name not in every:
+        default = pod.metadata.annotations.get(DEFAULT_CONTAINER, "")
+        return default if default in names else names[0]
+    if name not in names:
         raise RefusedError(400, "BadRequest", f"container {name} is not valid for pod {pod.name}")
     return name
 
 
 def log_attempt(pod: Pod, name: str, state: ContainerLocal | None, *, previous: bool) -> int:
-    """Which instance's log is meant.
+    """Return the attempt number of the container instance whose log is requested.
 
     Raises:
-        RefusedError: there is none yet, or none before the present one.
+        RefusedError: the container has not started yet, or has no previous instance.
     """
     if state is None:
-        why = default_waiting_state(pod).reason
-        raise RefusedError(400, "BadRequest", f'container "{name}" in pod "{pod.name}" is waiting to start: {why}')
+        reason = default_waiting_state(pod).reason
+        raise RefusedError(400, "BadRequest", f'container "{name}" in pod "{pod.name}" is waiting to start: {reason}')
     if previous:
-        wanted = state.last.container_id if state.last is not None else ""
+        container_id = state.last.container_id if state.last is not None else ""
     elif isinstance(state.state, Waiting):
-        wanted = state.last.container_id if state.last is not None else ""
-        if not wanted:
-            why = _WAITING.get(state.state.reason, state.state.reason)
-            raise RefusedError(400, "BadRequest", f'container "{name}" in pod "{pod.name}" is waiting to start: {why}')
+        container_id = state.last.container_id if state.last is not None else ""
+        if not container_id:
+            reason = _WAITING.get(state.state.reason, state.state.reason)
+            raise RefusedError(
+                400, "BadRequest", f'container "{name}" in pod "{pod.name}" is waiting to start: {reason}'
+            )
     else:
-        wanted = state.container_id
+        container_id = state.container_id
     for attempt in range(state.attempt, max(-1, state.attempt - 3), -1):
-        if wanted.startswith(ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt).stem):
+        if container_id.startswith(ContainerKey(pod.uid, pod.namespace, pod.name, name, attempt).stem):
             return attempt
     raise RefusedError(400, "BadRequest", f'previous terminated container "{name}" in pod "{pod.name}" not found')
 
@@ -109,7 +111,7 @@ class _Peer:
     def __init__(self, call: Any) -> None:
         self._call = call
         self._frames = FrameQueue()  # never closed: `gone` tells the end
-        self._held: Frame | None = None  # looked at, but not received yet
+        self._peeked: Frame | None = None  # looked at, but not received yet
         self.gone = asyncio.Event()  # the other side has ended its half, or the connection broke
         self.reader = asyncio.create_task(self._read())
 
@@ -126,19 +128,19 @@ class _Peer:
         await self._call.write(frame)
 
     async def receive(self) -> Frame:
-        held, self._held = self._held, None
-        frame = held if held is not None else await self._frames.get()
+        peeked, self._peeked = self._peeked, None
+        frame = peeked if peeked is not None else await self._frames.get()
         assert frame is not None
         return frame
 
     async def first_size(self) -> tuple[int, int] | None:
-        """The width and height of the other side's terminal, if it sends them before anything else."""
+        """Return the width and height of the other side's terminal, if it sends them before anything else."""
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_SIZE_S):
                 frame = await self.receive()
             if frame.WhichOneof("frame") == "resize":
                 return frame.resize.width, frame.resize.height
-            self._held = frame
+            self._peeked = frame
         return None
 
     async def finish(self) -> None:
@@ -154,7 +156,7 @@ class _Peer:
             discarding.cancel()
 
     async def _discard(self) -> None:
-        """Input that nobody takes any more must not hold up the reader."""
+        """Discard further input, so that it does not block the reader."""
         while True:
             await self._frames.get()
 
@@ -238,10 +240,10 @@ class StreamServer:
                 await asyncio.gather(peer.reader, return_exceptions=True)
 
     def _find(self, namespace: str, name: str, container: str) -> tuple[Pod, str, ContainerLocal | None]:
-        found = self._lookup(namespace, name)
-        if found is None:
+        entry = self._lookup(namespace, name)
+        if entry is None:
             raise RefusedError(404, "NotFound", f'pod "{namespace}/{name}" is not on this node')
-        pod, local = found
+        pod, local = entry
         chosen = choose_container(pod, container)
         return pod, chosen, local.find(chosen)
 
@@ -262,8 +264,8 @@ class StreamServer:
             await peer.send(Frame(exit=streams_pb2.ExitStatus(code=126, error=error.message)))
             return
         async with process:
-            if not await _carry(process, peer):
-                return  # nobody listens any more: leaving kills the process
+            if not await _relay(process, peer):
+                return  # the client is gone; leaving the block kills the process
             code = await process.wait()
             await peer.send(Frame(exit=streams_pb2.ExitStatus(code=code)))  # the client need not wait for the cleanup
 
@@ -278,7 +280,7 @@ class StreamServer:
         except NotFound as error:
             raise RefusedError(500, "InternalError", f"container {name}: {error.message}") from error
         async with attached:
-            if not await _carry(attached, peer, stdout=start.stdout, stderr=start.stderr):
+            if not await _relay(attached, peer, stdout=start.stdout, stderr=start.stderr):
                 return
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
@@ -286,15 +288,15 @@ class StreamServer:
 
     async def _connect(self, start: streams_pb2.DialStart, peer: _Peer) -> None:
         pod, _, _ = self._find(start.namespace, start.pod, "")
-        found = self._lookup(start.namespace, start.pod)
-        assert found is not None
-        local = found[1]
-        own = not pod.spec.host_network
-        if own and not local.netns:
+        entry = self._lookup(start.namespace, start.pod)
+        assert entry is not None
+        local = entry[1]
+        has_own_network = not pod.spec.host_network
+        if has_own_network and not local.netns:
             raise RefusedError(500, "InternalError", f"pod {pod.name} is not running: it has no network")
-        addresses = (local.ip,) if start.pod_address and own else LOOPBACK
+        addresses = (local.ip,) if start.pod_address and has_own_network else LOOPBACK
         try:
-            sock = await dial(local.netns if own else "", addresses, start.port)
+            sock = await dial(local.netns if has_own_network else "", addresses, start.port)
         except DialError as error:
             raise RefusedError(
                 500,
@@ -303,15 +305,15 @@ class StreamServer:
                 f"{local.ip if start.pod_address else 'localhost'}:{start.port} inside the pod's network namespace, {error}",
             ) from error
         with sock:
-            await _carry(_Connection(sock), peer)
+            await _relay(_Connection(sock), peer)
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
     # --- pages ---
 
     async def _page(self, start: streams_pb2.PageStart, peer: _Peer) -> None:
-        found = await self._pages.page(start.path, start.query)
-        await peer.send(Frame(headed=streams_pb2.PageHead(status=found.status, content_type=found.content_type)))
-        await _send_whole(found.body, peer)
+        response = await self._pages.page(start.path, start.query)
+        await peer.send(Frame(headed=streams_pb2.PageHead(status=response.status, content_type=response.content_type)))
+        await _send_whole(response.body, peer)
 
     async def _inspect(self, start: streams_pb2.InspectStart, peer: _Peer) -> None:
         try:
@@ -403,8 +405,8 @@ class StreamServer:
 
 
 async def _send_whole(body: bytes, peer: _Peer) -> None:
-    for at in range(0, len(body), FRAME_BYTES):
-        await peer.send(Frame(stdout=body[at : at + FRAME_BYTES]))
+    for offset in range(0, len(body), FRAME_BYTES):
+        await peer.send(Frame(stdout=body[offset : offset + FRAME_BYTES]))
     await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
 
@@ -414,7 +416,7 @@ async def _cancel(*tasks: asyncio.Task[Any]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def _carry(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool = True, stderr: bool = True) -> bool:
+async def _relay(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool = True, stderr: bool = True) -> bool:
     """Carry bytes both ways until the container's side has ended (True), or the other side is gone (False)."""
     feeding = asyncio.create_task(_feed(streams, peer))
     draining = asyncio.create_task(_drain(streams, peer, stdout=stdout, stderr=stderr))
@@ -444,9 +446,9 @@ async def _feed(streams: Attachment | _Connection, peer: _Peer) -> None:
 
 async def _drain(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool, stderr: bool) -> None:
     """Carry output to the other side until it has ended."""
-    wanted = {"stdout": stdout, "stderr": stderr}
+    enabled = {"stdout": stdout, "stderr": stderr}
     async for stream, data in streams.output():
-        if wanted[stream]:
+        if enabled[stream]:
             await peer.send(Frame(stdout=data) if stream == "stdout" else Frame(stderr=data))
 
 
@@ -458,13 +460,13 @@ class _Connection:
         self._loop = asyncio.get_running_loop()
 
     async def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
-        with suppress(ConnectionError):  # a reset ends it as a close does: what came before it was carried
+        with suppress(ConnectionError):  # treat a reset like a close
             while data := await self._loop.sock_recv(self._sock, FRAME_BYTES):
                 yield "stdout", data
                 await let_fill(len(data))
 
     async def write(self, data: bytes) -> None:
-        with suppress(ConnectionError):  # it no longer reads; what it still says is carried
+        with suppress(ConnectionError):  # the pod has stopped reading, but its output is still relayed
             await self._loop.sock_sendall(self._sock, data)
 
     async def close_stdin(self) -> None:
@@ -476,7 +478,7 @@ class _Connection:
 
 
 def _not_running(name: str, container: ContainerLocal | None) -> RefusedError:
-    """The refusal of an exec or attach. It begins as the kubelet's does, because clients retry on those words."""
+    """Return the refusal of an exec or attach. It begins as the kubelet's does, because clients retry on those words."""
     state, last = (container.state, container.last) if container is not None else (None, None)
     ended = state if isinstance(state, Terminated) else last
     facts = [f"it exited with code {ended.exit_code} ({ended.reason})"] if ended is not None else []

@@ -87,9 +87,8 @@ class ResizeLocal(Struct):
 class PodLocal(Struct):
     """A pod on this node.
 
-    `ended` is set once the pod's fate is sealed by the agent and not by its containers (a deadline, a fence): then
-    the phase is Failed with this reason and message. `allocated` is what the node has given each container of what the
-    pod's document asks for.
+    `ended` is set when the agent itself fails the pod (a deadline, fencing): the phase is then Failed, with this reason
+    and message. `allocated` holds the resources that the node has granted each container.
     """
 
     uid: str
@@ -118,9 +117,11 @@ class PodLocal(Struct):
 
     def running_and_ended(self) -> tuple[int, int]:
         """How many containers run, and how many have ended."""
-        states = [one.state for one in self.every()]
-        return sum(isinstance(one, Running) for one in states), sum(isinstance(one, Terminated) for one in states)
+        states = [container.state for container in self.every()]
+        return sum(isinstance(state, Running) for state in states), sum(
+            isinstance(state, Terminated) for state in states
+        )
 
     def find(self, name: str) -> ContainerLocal | None:
-        """The container of that name, of whichever sort."""
+        """Return the regular, init or ephemeral container with this name."""
         return self.containers.get(name) or self.init.get(name) or self.ephemeral.get(name)

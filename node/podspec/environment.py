@@ -53,33 +53,33 @@ class Surroundings:
     tokens: Mapping[tuple[str, int], str] = field(default_factory=dict)  # of the pod, by audience and seconds
     csi_drivers: Mapping[str, CSIDriver] = field(default_factory=dict)
     attachments: Mapping[str, VolumeAttachment] = field(default_factory=dict)
-    node: str = ""  # this one's name
+    node: str = ""  # this node's name
     resumed: bool = False  # an earlier agent has set up the pod's volumes, and its containers may be running
 
 
-def expand(text: str, known: Mapping[str, str]) -> str:
+def expand(text: str, variables: Mapping[str, str]) -> str:
     """Replace `$(NAME)` references."""
 
     def replacement(match: re.Match[str]) -> str:
         if match.group() == "$$":
             return "$"
-        return known.get(match.group(1), match.group())
+        return variables.get(match.group(1), match.group())
 
     return _REFERENCE.sub(replacement, text)
 
 
-def sub_path(mount: VolumeMount, known: Mapping[str, str]) -> str:
-    """The part of a volume that a mount shows, its references replaced.
+def sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
+    """Return a mount's subPath, with the references in subPathExpr expanded.
 
     Raises:
-        ConfigError: a variable is not there, or the result is not a path inside the volume.
+        ConfigError: a variable is undefined, or the result is not a path inside the volume.
     """
     if not mount.sub_path_expr:
         return mount.sub_path
     for reference in _REFERENCE.finditer(mount.sub_path_expr):
-        if reference.group() != "$$" and reference.group(1) not in known:
+        if reference.group() != "$$" and reference.group(1) not in variables:
             raise ConfigError(f'missing value for "{reference.group(1)}"')
-    path = expand(mount.sub_path_expr, known)
+    path = expand(mount.sub_path_expr, variables)
     if path.startswith("/"):
         raise ConfigError(f'subPath "{path}" must not be an absolute path')
     if ".." in path.split("/"):
@@ -88,7 +88,7 @@ def sub_path(mount: VolumeMount, known: Mapping[str, str]) -> str:
 
 
 def field_value(pod: Pod, path: str, around: Surroundings) -> str:
-    """The value of a `fieldRef`.
+    """Return the value of a `fieldRef`.
 
     Raises:
         ConfigError: the path is not one that Kubernetes offers.
@@ -128,13 +128,13 @@ def _properties(pairs: Mapping[str, str]) -> str:
 
 
 def resource_value(pod: Pod, container: Container, ref: ResourceFieldSelector, allocatable: Mapping[str, str]) -> str:
-    """The value of a `resourceFieldRef`: the amount over the divisor, rounded up.
+    """Return the value of a `resourceFieldRef`: the amount over the divisor, rounded up.
 
     A limit that is not set is the node's allocatable amount.
     """
     if ref.container_name and ref.container_name != container.name:
-        every = (*pod.spec.init_containers, *pod.spec.containers)
-        container = next((c for c in every if c.name == ref.container_name), container)
+        containers = (*pod.spec.init_containers, *pod.spec.containers)
+        container = next((c for c in containers if c.name == ref.container_name), container)
     kind, _, resource = ref.resource.partition(".")
     if kind == "limits":
         amount = effective_limit(container, resource) or quantity.parse(allocatable.get(resource, "0"))
@@ -148,28 +148,28 @@ def resource_value(pod: Pod, container: Container, ref: ResourceFieldSelector, a
 
 def _key_of(
     objects: Mapping[str, ConfigMap] | Mapping[str, Secret],
-    what: str,
+    kind: str,
     namespace: str,
     name: str,
     key: str,
     *,
     optional: bool,
 ) -> str | None:
-    held = objects.get(f"{namespace}/{name}")
-    if held is None:
+    source = objects.get(f"{namespace}/{name}")
+    if source is None:
         if optional:
             return None
-        raise ConfigError(f'{what.lower()} "{name}" not found')
-    value = held.data.get(key)
+        raise ConfigError(f'{kind.lower()} "{name}" not found')
+    value = source.data.get(key)
     if value is None:
         if optional:
             return None
-        raise ConfigError(f"couldn't find key {key} in {what} {namespace}/{name}")
-    return _text(held, key) if isinstance(held, Secret) else value
+        raise ConfigError(f"couldn't find key {key} in {kind} {namespace}/{name}")
+    return _text(source, key) if isinstance(source, Secret) else value
 
 
 def _text(secret: Secret, key: str) -> str:
-    """A value of a Secret as a variable's. Raises ConfigError: it is not text."""
+    """Decode a Secret's value for an environment variable. Raises ConfigError if it is not UTF-8."""
     try:
         return base64.b64decode(secret.data[key]).decode("utf-8")
     except UnicodeDecodeError:
@@ -194,18 +194,18 @@ def _value_from(pod: Pod, container: Container, source: EnvVarSource, around: Su
 
 
 def environment(pod: Pod, container: Container, around: Surroundings) -> dict[str, str]:
-    """All variables of a container.
+    """Return all environment variables of a container.
 
     Raises:
-        ConfigError: a ConfigMap, Secret, key or field that it names and that is not optional is not there.
+        ConfigError: a required ConfigMap, Secret, key or field is missing.
     """
-    found = service_environment(around.services.values(), pod.namespace, links=pod.spec.enable_service_links)
+    variables = service_environment(around.services.values(), pod.namespace, links=pod.spec.enable_service_links)
     for source in container.env_from:
         data: Mapping[str, str] = {}
         if source.config_map_ref is not None:
-            held = around.config_maps.get(f"{pod.namespace}/{source.config_map_ref.name}")
-            if held is not None:
-                data = held.data
+            config_map = around.config_maps.get(f"{pod.namespace}/{source.config_map_ref.name}")
+            if config_map is not None:
+                data = config_map.data
             elif not source.config_map_ref.optional:
                 raise ConfigError(f'configmap "{source.config_map_ref.name}" not found')
         elif source.secret_ref is not None:
@@ -214,26 +214,26 @@ def environment(pod: Pod, container: Container, around: Surroundings) -> dict[st
                 data = {key: _text(secret, key) for key in secret.data}
             elif not source.secret_ref.optional:
                 raise ConfigError(f'secret "{source.secret_ref.name}" not found')
-        found |= {
+        variables |= {
             source.prefix + key: value
             for key, value in sorted(data.items())
             if not _BAD_NAME.search(source.prefix + key)
         }
     for variable in container.env:
         if variable.value_from is None:
-            found[variable.name] = expand(variable.value, found)
+            variables[variable.name] = expand(variable.value, variables)
         else:
             value = _value_from(pod, container, variable.value_from, around)
             if value is not None:
-                found[variable.name] = value
-    for name, value in found.items():
+                variables[variable.name] = value
+    for name, value in variables.items():
         if "\0" in value:
             raise ConfigError(f"environment variable {name} contains a NUL byte, which is not allowed")
-    return found
+    return variables
 
 
 def command_line(container: Container, variables: Mapping[str, str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """`command` and `args` with their references replaced; empty means what the image says."""
+    """Return `command` and `args` with references expanded. An empty result means the image's default."""
     return (
         tuple(expand(part, variables) for part in container.command),
         tuple(expand(part, variables) for part in container.args),

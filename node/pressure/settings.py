@@ -41,7 +41,7 @@ class Threshold:
             raise ValueError(f"{self.text} is not a percentage from 0% to 100%")
 
     def of(self, capacity: int) -> int:
-        """The absolute amount. As for the kubelet, 100% disables a threshold."""
+        """Return the absolute amount. As for the kubelet, 100% disables a threshold."""
         if not self.text.endswith("%"):
             return quantity.units(self.text)
         return int(capacity * (Decimal(self.text[:-1]) % 100) / 100)
@@ -55,7 +55,7 @@ class ShutdownPeriods:
     critical_s: float = 0.0
 
     def shortened(self, total_s: float) -> ShutdownPeriods:
-        """The same proportions within at most `total_s`."""
+        """Return the same proportions within at most `total_s`."""
         factor = min(1.0, total_s / self.total_s)
         return ShutdownPeriods(self.total_s * factor, self.critical_s * factor)
 
@@ -76,7 +76,7 @@ class PressureSettings:
     shutdown: ShutdownPeriods = ShutdownPeriods()
 
     def withheld(self, resource: str, capacity: int) -> int:
-        """The part of a capacity that is not allocatable: the reservation and the hard eviction threshold."""
+        """Return the part of a capacity that is not allocatable: the reservation and the hard eviction threshold."""
         signal = {MEMORY: "memory.available", STORAGE: "nodefs.available"}.get(resource, "")
         return min(capacity, self.reserved.get(resource, 0) + self.hard.get(signal, Threshold()).of(capacity))
 
@@ -85,8 +85,8 @@ def pairs(text: str, separator: str, names: Collection[str]) -> dict[str, str]:
     """Split "a<1,b<2". Raises ValueError."""
     values = {}
     for entry in filter(None, map(str.strip, text.split(","))):
-        name, found, value = map(str.strip, entry.partition(separator))
-        if not found or name not in names:
+        name, has_separator, value = map(str.strip, entry.partition(separator))
+        if not has_separator or name not in names:
             raise ValueError(f"{entry!r} is not NAME{separator}VALUE, where NAME is one of {', '.join(names)}")
         values[name] = value
     return values

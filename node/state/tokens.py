@@ -1,9 +1,8 @@
 """Tokens of service accounts, for the volumes of this node's pods.
 
-A pod's projected volumes say for whom (audience) and for how long a token is valid. The agent asks the leader for
-it, bound to the pod, when the pod is set up and again when four fifths of the token's life are over (or a day), as the
-kubelet does. While nobody answers, a token that is still valid stays; one that a previous agent fetched is read from
-the pod's volume, so that adopting pods needs no control plane.
+A pod's projected volumes specify each token's audience and lifetime. As the kubelet does, the agent requests a
+pod-bound token when the pod is set up, and again after 80% of its lifetime or a day. The old token is kept while the
+leader is unavailable. A restarted agent reads tokens from the pods' volumes, so adopting pods needs no control plane.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from steersman.types.core import Pod
 from steersman.v1 import node_pb2
 
 DEFAULT_LIFE_S: Final = 3600
-REFRESH_SHARE: Final = 0.8  # of a token's life; the rest is for a control plane that is away
+REFRESH_SHARE: Final = 0.8  # of a token's lifetime; the rest covers a control plane outage
 REFRESH_AT_LATEST_S: Final = 24 * 3600.0
 RETRY_S: Final = 10.0  # after a refresh that failed
 
@@ -38,8 +37,8 @@ class TokenError(Exception):
 @dataclass(frozen=True, slots=True)
 class _CachedToken:
     token: str
-    due: float  # when to fetch the next: seconds since the epoch
-    ends: float
+    due: float  # monotonic time of the next refresh
+    expires: float
 
 
 class _Times(msgspec.Struct, frozen=True):
@@ -48,19 +47,19 @@ class _Times(msgspec.Struct, frozen=True):
 
 
 def projected_tokens(pod: Pod) -> dict[TokenSpec, str]:
-    """What tokens a pod's volumes show, and where below the pod's volumes each lies. Pure."""
-    found: dict[TokenSpec, str] = {}
+    """Return the tokens that a pod's volumes project, each with its path below the pod's volume directory. Pure."""
+    paths: dict[TokenSpec, str] = {}
     for volume in pod.spec.volumes:
         for source in (volume.projected or {}).get("sources") or ():
             if "serviceAccountToken" in source:
-                found[token_spec(source["serviceAccountToken"])] = (
+                paths[token_spec(source["serviceAccountToken"])] = (
                     f"{volume.name}/{source['serviceAccountToken']['path']}"
                 )
-    return found
+    return paths
 
 
 def token_spec(source: Mapping[str, Any]) -> TokenSpec:
-    """What a `serviceAccountToken` source asks for."""
+    """Return the audience and lifetime of a `serviceAccountToken` source."""
     return source.get("audience", ""), int(source.get("expirationSeconds") or DEFAULT_LIFE_S)
 
 
@@ -82,52 +81,52 @@ class ServiceAccountTokens:
     """
 
     def __init__(self, ask: RequestToken, pods_root: Path, clock: Clock) -> None:
-        self._ask = ask
+        self._request_token = ask
         self._root = pods_root
         self._clock = clock
-        self._held: dict[str, dict[TokenSpec, _CachedToken]] = {}
+        self._cache: dict[str, dict[TokenSpec, _CachedToken]] = {}
 
     def of(self, uid: str) -> dict[TokenSpec, str]:
-        """The tokens of a pod."""
-        return {wanted: held.token for wanted, held in self._held.get(uid, {}).items()}
+        """Return the tokens of a pod."""
+        return {spec: cached.token for spec, cached in self._cache.get(uid, {}).items()}
 
     async def obtain(self, pod: Pod) -> None:
         """Fetch the pod's tokens that are missing or due.
 
         Raises:
-            TokenError: one cannot be obtained, and there is no earlier one. An old one stays, even when it has expired:
-                most pods do not ask the control plane for anything, and should keep running while that is away.
+            TokenError: a token cannot be fetched, and none is cached. A cached token is kept even after it expires,
+                because most pods never use it and should keep running while the control plane is unavailable.
         """
-        held = self._held.setdefault(pod.uid, {})
-        for wanted, where in projected_tokens(pod).items():
-            if wanted not in held and (found := self._left_by_another(pod, where)) is not None:
-                held[wanted] = found
-            await self.get(pod, wanted)
+        tokens = self._cache.setdefault(pod.uid, {})
+        for spec, path in projected_tokens(pod).items():
+            if spec not in tokens and (stored := self._read_from_volume(pod, path)) is not None:
+                tokens[spec] = stored
+            await self.get(pod, spec)
 
-    async def get(self, pod: Pod, wanted: TokenSpec) -> str:
+    async def get(self, pod: Pod, spec: TokenSpec) -> str:
         """One token of a pod, fetched if it is missing or due. Raises TokenError, as `obtain`."""
-        held = self._held.setdefault(pod.uid, {})
-        present = held.get(wanted)
-        if present is None or present.due <= self._now():
+        tokens = self._cache.setdefault(pod.uid, {})
+        cached = tokens.get(spec)
+        if cached is None or cached.due <= self._now():
             try:
-                held[wanted] = await self._fetch(pod, wanted)
+                tokens[spec] = await self._fetch(pod, spec)
             except TokenError:
-                if present is None:
+                if cached is None:
                     raise
-        return held[wanted].token
+        return tokens[spec].token
 
     def next_in(self, pod: Pod) -> float:
         """Seconds until a token of the pod is due; a refresh that just failed is tried again after a pause."""
-        due = min((held.due for held in self._held.get(pod.uid, {}).values()), default=0.0)
+        due = min((cached.due for cached in self._cache.get(pod.uid, {}).values()), default=0.0)
         return max(RETRY_S, due - self._now())
 
     def forget(self, uid: str) -> None:
-        """The pod is gone."""
-        self._held.pop(uid, None)
+        """Drop the tokens of a deleted pod."""
+        self._cache.pop(uid, None)
 
-    async def _fetch(self, pod: Pod, wanted: TokenSpec) -> _CachedToken:
-        audience, seconds = wanted
-        response = await self._ask(
+    async def _fetch(self, pod: Pod, spec: TokenSpec) -> _CachedToken:
+        audience, seconds = spec
+        response = await self._request_token(
             node_pb2.AccountTokenRequest(
                 namespace=pod.namespace,
                 pod=pod.name,
@@ -138,12 +137,12 @@ class ServiceAccountTokens:
         )
         return _token(response.token, self._now(), float(response.life_seconds))
 
-    def _left_by_another(self, pod: Pod, where: str) -> _CachedToken | None:
+    def _read_from_volume(self, pod: Pod, path: str) -> _CachedToken | None:
         with suppress(OSError, UnicodeDecodeError):
-            token = (self._root / pod.uid / "volumes" / where).read_text("ascii")
-            made, ends = times(token)
-            if ends:
-                return _token(token, self._now() - max(0.0, self._clock.now().timestamp() - made), ends - made)
+            token = (self._root / pod.uid / "volumes" / path).read_text("ascii")
+            issued, expires = times(token)
+            if expires:
+                return _token(token, self._now() - max(0.0, self._clock.now().timestamp() - issued), expires - issued)
         return None
 
     def _now(self) -> float:
@@ -151,5 +150,5 @@ class ServiceAccountTokens:
         return self._clock.monotonic()
 
 
-def _token(token: str, made: float, life: float) -> _CachedToken:
-    return _CachedToken(token, made + min(life * REFRESH_SHARE, REFRESH_AT_LATEST_S), made + life)
+def _token(token: str, issued: float, life: float) -> _CachedToken:
+    return _CachedToken(token, issued + min(life * REFRESH_SHARE, REFRESH_AT_LATEST_S), issued + life)

@@ -34,7 +34,7 @@ HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label: its name
 
 
 def sources(notes: Path, mounts: Path) -> tuple[VolumePlugin, ...]:
-    """The plug-ins that need nothing but this host. For the directories see `LocalPlugin`."""
+    """Return the plug-ins that need nothing but this host. For the directories see `LocalPlugin`."""
     return LocalPlugin(notes, mounts / "local"), HostPathPlugin(), NfsPlugin(mounts / "nfs")
 
 
@@ -48,7 +48,7 @@ def _inline(volume: Volume) -> str:
 
 
 def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tuple[VolumePlugin, VolumeUse]:
-    """The plug-in that serves a volume, and what the pod wants of it.
+    """Return the plug-in that serves a volume, and the pod's use of the volume.
 
     Raises:
         ConfigError: its source is not served, or its claim is not ready.
@@ -58,18 +58,22 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
             raise ConfigError(f"{source} is not supported by this agent")
         spec = getattr(volume, source)
         return plugins[source], VolumeUse(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
-    found = volume_of(pod, volume, around)
-    if around.node and (places := nodes_of(found)) is not None and around.node not in places:
-        raise ConfigError(f'persistentvolume "{found.name}" is on {" and ".join(sorted(places))}, not on {around.node}')
-    source = next((name for name in plugins if name in found.spec), "")
+    persistent_volume = volume_of(pod, volume, around)
+    if around.node and (nodes := nodes_of(persistent_volume)) is not None and around.node not in nodes:
+        raise ConfigError(
+            f'persistentvolume "{persistent_volume.name}" is on {" and ".join(sorted(nodes))}, not on {around.node}'
+        )
+    source = next((name for name in plugins if name in persistent_volume.spec), "")
     if not source:
-        raise ConfigError(_unserved(found, plugins))
+        raise ConfigError(_unsupported_message(persistent_volume, plugins))
     read_only = bool((volume.persistent_volume_claim or {}).get("readOnly"))
-    return plugins[source], VolumeUse(pod, volume.name, found.spec[source], found, read_only, around)
+    return plugins[source], VolumeUse(
+        pod, volume.name, persistent_volume.spec[source], persistent_volume, read_only, around
+    )
 
 
 def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolume:
-    """The PersistentVolume behind a claim.
+    """Return the PersistentVolume behind a claim.
 
     Raises:
         ConfigError: the claim is not there, is another pod's, or has no volume yet.
@@ -80,28 +84,32 @@ def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolum
         raise ConfigError(f'persistentvolumeclaim "{name}" not found')
     if volume.ephemeral is not None and all(owner.uid != pod.uid for owner in claim.metadata.owner_references):
         raise ConfigError(f"PVC {claim.key} was not created for pod {pod.key} (pod is not owner)")
-    found = around.persistent_volumes.get(claim.spec.volume_name) if claim.spec.volume_name else None
-    if found is None or (found.spec.get("claimRef") or {}).get("uid") != claim.uid:
+    persistent_volume = around.persistent_volumes.get(claim.spec.volume_name) if claim.spec.volume_name else None
+    if persistent_volume is None or (persistent_volume.spec.get("claimRef") or {}).get("uid") != claim.uid:
         raise ConfigError(f"PVC {claim.key} is not bound")
-    return found
+    return persistent_volume
 
 
 def nodes_of(volume: PersistentVolume) -> set[str] | None:
-    """The nodes that a volume is tied to by name, or None. A pod that names its node bypasses the scheduler."""
+    """Return the nodes that a volume is tied to by name, or None. A pod that names its node bypasses the scheduler."""
     required = (volume.spec.get("nodeAffinity") or {}).get("required") or {}
-    found: set[str] = set()
+    nodes: set[str] = set()
     for term in required.get("nodeSelectorTerms") or ():
-        named = [one for one in term.get("matchExpressions") or () if (one["key"], one["operator"]) == (HOSTNAME, "In")]
-        if not named:
+        by_hostname = [
+            expression
+            for expression in term.get("matchExpressions") or ()
+            if (expression["key"], expression["operator"]) == (HOSTNAME, "In")
+        ]
+        if not by_hostname:
             return None
-        found.update(named[0]["values"])
-    return found or None
+        nodes.update(by_hostname[0]["values"])
+    return nodes or None
 
 
-def _unserved(volume: PersistentVolume, plugins: Plugins) -> str:
+def _unsupported_message(volume: PersistentVolume, plugins: Plugins) -> str:
     for name, driver in DRIVERS.items():
         if name in volume.spec:
             return f"{name} was removed from Kubernetes: create the volume with the CSI driver {driver}"
-    known = next((name for name in UNSUPPORTED_SOURCES if name in volume.spec), "its volume source")
+    source = next((name for name in UNSUPPORTED_SOURCES if name in volume.spec), "its volume source")
     served = " and ".join(sorted(plugins))
-    return f'persistentvolume "{volume.name}": {known} is not supported by this agent (supported: {served})'
+    return f'persistentvolume "{volume.name}": {source} is not supported by this agent (supported: {served})'

@@ -1,11 +1,11 @@
 """Sparse disk images, for volumes that a plain directory can't provide: those with a size limit, and block devices.
 
-A sparse image takes of the disk below it what is written to it, and gives back what is deleted. When that disk is full,
-writes fail and the image's file system may turn read-only. A reserved image has all its blocks and can't fail so.
+A sparse image uses disk space only for its data, and frees the space of deleted files. When the host's disk is full,
+writes fail and the image's file system may turn read-only. A reserved image is fully allocated and cannot fail that way.
 
-The kernel shows an image as a loop device. That of a mounted image goes with its last mount; the one of a block volume
-stays until it is detached. An image that has a device already, from a previous agent or because a container
-still holds a mount, gets no second one: two would not know of each other's writes.
+An image is accessed through a loop device. A mounted image's device is freed with its last mount, and a block volume's
+device stays until it is detached. An existing device (from a previous agent, or held by a container's mount) is always
+reused, because two devices would not see each other's writes.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ BLOCK: Final = 4096
 LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C05, 0x4C08
 LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
 LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
-AUTOCLEAR, DIRECT_IO = 4, 16  # such flags
+AUTOCLEAR, DIRECT_IO = 4, 16  # loop_config flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
 CLEAN, RECOVER = 1, 4  # of ext4's superblock: it was unmounted, and without errors; its journal has to be replayed
 CAP_SYS_RESOURCE: Final = 24
@@ -64,10 +64,10 @@ def missing() -> str:
 
 
 def create(image: Path, size: int, *, formatted: bool) -> None:
-    """Make an image that holds `size` bytes: empty, or with a file system. It appears when it is whole. Raises OSError."""
-    fresh = image.with_name(f".{image.name}")
-    fresh.unlink(missing_ok=True)
-    with open(fresh, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+    """Atomically create an image that holds `size` bytes, raw or with a file system. Raises OSError."""
+    temporary = image.with_name(f".{image.name}")
+    temporary.unlink(missing_ok=True)
+    with open(temporary, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
         file.truncate(file_size(size, formatted=formatted))
     if formatted:
         journal = f"size={_journal(size) // MEBIBYTE}"
@@ -87,13 +87,13 @@ def create(image: Path, size: int, *, formatted: bool) -> None:
             journal,
             "-E",
             zeroed,
-            str(fresh),
+            str(temporary),
         )
-    fresh.rename(image)
+    temporary.rename(image)
 
 
 def file_size(size: int, *, formatted: bool) -> int:
-    """The size of a new image that holds `size` bytes."""
+    """Return the size of a new image that holds `size` bytes."""
     return _with_overhead(size) if formatted else _in_blocks(size)
 
 
@@ -106,7 +106,7 @@ def _journal(size: int) -> int:
 
 
 def _with_overhead(size: int, *, dense: bool = True) -> int:
-    """What a file system of ext4 takes that holds `size` bytes: inodes, a reserve, the journal."""
+    """Return the size of an ext4 file system that holds `size` bytes, including inodes, reserve and journal."""
     total = size + size // 50 + min(size // 50, 16 * MEBIBYTE) + _journal(size) + 3 * MEBIBYTE
     return _in_blocks(total + (total // 18 if dense else 0))
 
@@ -119,10 +119,10 @@ def capacity(image: Path) -> int:
     return max(1, fitting) * MEBIBYTE
 
 
-def holds(image: Path, place: Path, size: int) -> bool:
-    """Whether the file system in an image has grown to hold `size` bytes. `place` is its mount point. Raises OSError."""
-    if place.is_mount():
-        return _holds(os.statvfs(place), size)
+def holds(image: Path, mount_point: Path, size: int) -> bool:
+    """Whether the file system in an image has grown to hold `size` bytes. Raises OSError."""
+    if mount_point.is_mount():
+        return _holds(os.statvfs(mount_point), size)
     superblock = _superblock(image)
     return superblock.size >= _with_overhead(size, dense=superblock.dense)
 
@@ -163,37 +163,40 @@ def has_failed(image: Path) -> bool:
     return not FAILED_OPTIONS.isdisjoint(options.split())
 
 
-def mount(image: Path, place: Path, size: int, *, discard: bool = True) -> None:
+def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) -> None:
     """Mount an image, repaired and grown to `size` bytes if it needs that. A new one is open to everybody.
 
     `discard`: give the space of deleted files back to the disk. Raises InUseError, OSError.
     """
     if has_failed(image):
-        _release_failed(image, place)
-    elif place.is_mount():
-        if _holds(os.statvfs(place), size) or _may_grow_mounted():
-            _finish(place, new=True)  # its agent may have been killed after mounting
+        _release_failed(image, mount_point)
+    elif mount_point.is_mount():
+        if _holds(os.statvfs(mount_point), size) or _may_grow_mounted():
+            _finish(mount_point, new=True)  # its agent may have been killed after mounting
             return
-        _unmount(place)  # it can grow once nobody has it mounted
-    place.mkdir(exist_ok=True)
+        _unmount(mount_point)  # it can grow once nobody has it mounted
+    mount_point.mkdir(exist_ok=True)
     options = "errors=remount-ro,discard" if discard else "errors=remount-ro"
-    if _device(image):  # it may go at any moment, and be another image's then: `mount` knows how to take it
-        run("mount", "-t", "ext4", "-o", f"loop,{options}", str(image), str(place))
+    if _device(image):  # the device may be freed and reused at any moment; mount(8) handles that race
+        run("mount", "-t", "ext4", "-o", f"loop,{options}", str(image), str(mount_point))
     else:
         _check_and_grow(image, size)
         with _new_device(image) as device:
-            kernel.mount(device, place, "ext4", data=options)
+            kernel.mount(device, mount_point, "ext4", data=options)
     # e2fsck recreates lost+found with one block. Only that of mkfs is larger.
-    _finish(place, new=(place / LOST_AND_FOUND).is_dir() and (place / LOST_AND_FOUND).stat().st_size > BLOCK)
+    _finish(
+        mount_point,
+        new=(mount_point / LOST_AND_FOUND).is_dir() and (mount_point / LOST_AND_FOUND).stat().st_size > BLOCK,
+    )
 
 
-def _unmount(place: Path) -> None:
-    kernel.unmount(place)
+def _unmount(mount_point: Path) -> None:
+    kernel.unmount(mount_point)
     with suppress(OSError):
-        place.rmdir()  # also ends the copies of this mount that other mount namespaces began with
+        mount_point.rmdir()  # also ends the copies of this mount that other mount namespaces began with
 
 
-def _release_failed(image: Path, place: Path) -> None:
+def _release_failed(image: Path, mount_point: Path) -> None:
     """Remove this host's mounts of a failed file system, subPaths included. Raises InUseError if others remain."""
     if lacks_room(image):
         raise OSError(
@@ -203,46 +206,50 @@ def _release_failed(image: Path, place: Path) -> None:
     if device := _device(image):
         for point in kernel.mounts_of(Path(device).stat().st_rdev):
             _unmount(point)
-    _unmount(place)
+    _unmount(mount_point)
     if has_failed(image):
         raise InUseError(
             "the volume became read-only after a write error, and will be repaired once its containers have stopped"
         )
 
 
-def _finish(place: Path, *, new: bool) -> None:
+def _finish(mount_point: Path, *, new: bool) -> None:
     """Remove an empty lost+found. If the volume may be `new` and is as mkfs left it, open it to everybody first."""
-    if not (place / LOST_AND_FOUND).is_dir():
+    if not (mount_point / LOST_AND_FOUND).is_dir():
         return
-    root = place.stat()
-    if new and (root.st_uid, root.st_mode & 0o7777) == (0, 0o755) and list(place.iterdir()) == [place / LOST_AND_FOUND]:
-        place.chmod(0o777)
+    root = mount_point.stat()
+    if (
+        new
+        and (root.st_uid, root.st_mode & 0o7777) == (0, 0o755)
+        and list(mount_point.iterdir()) == [mount_point / LOST_AND_FOUND]
+    ):
+        mount_point.chmod(0o777)
     with suppress(OSError):  # it holds files that e2fsck has rescued
-        (place / LOST_AND_FOUND).rmdir()
+        (mount_point / LOST_AND_FOUND).rmdir()
 
 
 def _check_and_grow(image: Path, size: int) -> None:
     """Check and grow an image that is not in use."""
     superblock = _superblock(image)
-    wanted = _with_overhead(size, dense=superblock.dense)
-    grows = superblock.size < wanted
+    required_bytes = _with_overhead(size, dense=superblock.dense)
+    grows = superblock.size < required_bytes
     if grows or not superblock.clean:
         run("e2fsck", "-p", *(["-f"] if grows else []), str(image), ends=(0, 1))
     if grows:
-        os.truncate(image, max(wanted, image.stat().st_size))
+        os.truncate(image, max(required_bytes, image.stat().st_size))
         run("resize2fs", str(image))
 
 
 @contextmanager
 def _new_device(image: Path) -> Iterator[str]:
-    """A loop device that is freed with its last user. It writes through from the start: switching later is slowest."""
+    """Attach a loop device that is freed with its last user. Direct I/O is set now, because switching later is slow."""
     with image.open("r+b", buffering=0) as file, CONTROL.open("r+b", buffering=0) as control:
         config = LOOP_CONFIG.pack(file.fileno(), AUTOCLEAR | DIRECT_IO)
         while True:
             device = Path(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}")
-            with device.open("r+b", buffering=0) as held:
+            with device.open("r+b", buffering=0) as loop_file:
                 try:
-                    fcntl.ioctl(held, LOOP_CONFIGURE, config)
+                    fcntl.ioctl(loop_file, LOOP_CONFIGURE, config)
                 except OSError as error:
                     if error.errno != errno.EBUSY:  # somebody else took it first
                         raise
@@ -256,10 +263,10 @@ def _holds(disk: os.statvfs_result, size: int) -> bool:
 
 
 def _may_grow_mounted() -> bool:
-    """Whether the kernel allows it: it takes CAP_SYS_RESOURCE, which root has unless this machine is a container."""
+    """Whether online resizing is allowed. It needs CAP_SYS_RESOURCE, which root may lack in a container."""
     status = Path("/proc/self/status").read_text(encoding="utf-8")
-    held = next(line.split()[1] for line in status.splitlines() if line.startswith("CapEff:"))
-    return bool(int(held, 16) >> CAP_SYS_RESOURCE & 1)
+    effective = next(line.split()[1] for line in status.splitlines() if line.startswith("CapEff:"))
+    return bool(int(effective, 16) >> CAP_SYS_RESOURCE & 1)
 
 
 def is_formatted(image: Path) -> bool:
@@ -278,11 +285,11 @@ def _superblock(image: Path) -> _Superblock:
 
 
 def attach(image: Path) -> Path:
-    """The loop device of an image. Raises OSError."""
+    """Return an image's loop device, attaching one if necessary. Raises OSError."""
     device = _device(image)
     if not device:
         device = run("losetup", "--find", "--show", str(image)).strip()
-        _write_through(device)
+        _enable_direct_io(device)
     return Path(device)
 
 
@@ -293,22 +300,22 @@ def detach(image: Path) -> None:
 
 
 def _device(image: Path) -> str:
-    """The loop device that an image has; "" for none."""
+    """Return the loop device that an image has; "" for none."""
     return next((device.name for device in _open_devices(image)), "")
 
 
 def _open_devices(image: Path) -> Iterator[BinaryIO]:
     """The loop devices of an image. While one is open, the kernel does not free it and give it to another image."""
-    found = image.stat()
+    status = image.stat()
     for path in Path("/dev").glob("loop[0-9]*"):
         with suppress(OSError), path.open("rb") as device:  # most have no image
-            shown = LOOP_INFO.unpack(fcntl.ioctl(device, LOOP_GET_STATUS64, bytes(LOOP_INFO.size)))
-            if shown == (found.st_dev, found.st_ino):
+            backing_file = LOOP_INFO.unpack(fcntl.ioctl(device, LOOP_GET_STATUS64, bytes(LOOP_INFO.size)))
+            if backing_file == (status.st_dev, status.st_ino):
                 yield device
 
 
-def _write_through(device: str) -> None:
-    """Keep what is read and written in memory once, not twice. Some file systems can't; it is only slower there."""
+def _enable_direct_io(device: str) -> None:
+    """Avoid caching data twice. Failure is ignored: a file system without direct I/O is only slower."""
     with suppress(OSError):
         handle = os.open(device, os.O_RDWR | os.O_CLOEXEC)
         try:
@@ -317,26 +324,28 @@ def _write_through(device: str) -> None:
             os.close(handle)
 
 
-def grow(image: Path, size: int, place: Path | None) -> None:
-    """Let an image that is in use hold `size` bytes, if it holds less. `place`: where its file system is mounted.
+def grow(image: Path, size: int, mount_point: Path | None) -> None:
+    """Expand an image that is in use to hold `size` bytes. `mount_point` is None for a block volume.
 
-    Where the kernel does not let a mounted one grow, it does when it is mounted next. Raises OSError.
+    If online resizing is not allowed, the image is expanded at its next mount. Raises OSError.
     """
-    if place is not None and (_holds(os.statvfs(place), size) or not _may_grow_mounted()):
+    if mount_point is not None and (_holds(os.statvfs(mount_point), size) or not _may_grow_mounted()):
         return
-    wanted = _with_overhead(size, dense=_superblock(image).dense) if place is not None else _in_blocks(size)
-    if image.stat().st_size < wanted:
-        os.truncate(image, wanted)
+    required_bytes = (
+        _with_overhead(size, dense=_superblock(image).dense) if mount_point is not None else _in_blocks(size)
+    )
+    if image.stat().st_size < required_bytes:
+        os.truncate(image, required_bytes)
     device = _device(image)
     run("losetup", "--set-capacity", device)
-    if place is not None:
+    if mount_point is not None:
         run("resize2fs", device)
 
 
-def remove(image: Path, place: Path) -> None:
+def remove(image: Path, mount_point: Path) -> None:
     """Delete an image and the directory where it was mounted. Raises OSError."""
-    kernel.unmount(place)
+    kernel.unmount(mount_point)
     detach(image)
     image.unlink()
     with suppress(FileNotFoundError):
-        place.rmdir()
+        mount_point.rmdir()

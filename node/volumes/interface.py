@@ -20,19 +20,19 @@ class VolumeWaits(VolumeError):  # noqa: N818 - nothing is wrong yet
 
 
 def mounted(pod: Pod) -> frozenset[str]:
-    """The volumes that any of a pod's containers has."""
+    """Return the names of the volumes that a pod's containers mount or use as devices."""
     containers = (*pod.spec.init_containers, *pod.spec.containers, *pod.spec.ephemeral_containers)
-    mounts = frozenset(mount.name for one in containers for mount in one.volume_mounts)
-    return mounts | {device.name for one in containers for device in one.volume_devices}
+    mounts = frozenset(mount.name for container in containers for mount in container.volume_mounts)
+    return mounts | {device.name for container in containers for device in container.volume_devices}
 
 
 def group_of(pod: Pod) -> int | None:
-    """The group that a pod's volumes belong to (fsGroup)."""
+    """Return the group that a pod's volumes belong to (fsGroup)."""
     return pod.spec.security_context.fs_group if pod.spec.security_context else None
 
 
 def make_directory(path: Path, below: Path) -> None:
-    """Make a directory and those between `below` and it, for everybody to read."""
+    """Create a world-readable directory, and any missing parents under `below`."""
     if path != below and not path.is_dir():
         make_directory(path.parent, below)
         path.mkdir()

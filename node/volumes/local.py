@@ -25,7 +25,7 @@ class _Writers:
 
 
 class LocalPlugin(VolumePlugin):
-    """`notes` is the directory of notes of what is made here, `mounts` the one of mounts for single pods."""
+    """Serves local volumes. `notes` holds the records of provisioned volumes, and `mounts` the per-pod mounts."""
 
     source = "local"
 
@@ -90,13 +90,13 @@ class LocalPlugin(VolumePlugin):
         return provisioned.measure(use.volume, place) if is_local(use.volume) else of_file_system(place)
 
 
-def _file_system(device: Path, wanted: str) -> str:
-    """A device's file system; an empty device is formatted with the requested one. Raises ConfigError, OSError."""
+def _file_system(device: Path, fs_type: str) -> str:
+    """Return a device's file system; an empty device is formatted with the requested one. Raises ConfigError, OSError."""
     tags = ("--match-tag", "TYPE", "--match-tag", "PTTYPE")
     output = run("blkid", "--probe", "--output", "export", *tags, str(device), ends=(0, 2))
-    found = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
-    if "TYPE" not in found:
-        if found.keys() - {"DEVNAME"}:
+    probed = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+    if "TYPE" not in probed:
+        if probed.keys() - {"DEVNAME"}:
             raise ConfigError(f"{device} contains a partition table, not a file system: use the path of a partition")
-        run(f"mkfs.{wanted}", str(device))
-    return found.get("TYPE", wanted)
+        run(f"mkfs.{fs_type}", str(device))
+    return probed.get("TYPE", fs_type)

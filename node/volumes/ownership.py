@@ -1,4 +1,4 @@
-"""fsGroup: a volume's files belong to a group of the pod's, as the kubelet makes it."""
+"""Applies a pod's fsGroup to the files of a volume, as the kubelet does."""
 
 from __future__ import annotations
 
@@ -20,30 +20,30 @@ def give_to_pod(top: Path, pod: Pod) -> None:
 
 
 def give_to_group(top: Path, group: int, *, always: bool) -> None:
-    """Let a group read and write everything in a volume, and own what comes (fsGroup), as the kubelet does it. Raises OSError.
+    """Give a group ownership and read-write access to a volume, with setgid on its directories. Raises OSError.
 
-    Pods may write there meanwhile: no link is followed, except the one to the volume itself.
+    Pods may write to the volume meanwhile, so no symlink is followed, except the one to the volume itself.
     """
     top = top.resolve()
-    found = top.stat()
-    if not always and found.st_gid == group and found.st_mode & 0o2770 == 0o2770:
+    status = top.stat()
+    if not always and status.st_gid == group and status.st_mode & 0o2770 == 0o2770:
         return
     for _, _, files, directory in os.fwalk(top, topdown=False):  # the top comes last: it marks the work as done
         for name in files:
             with suppress(FileNotFoundError):
                 handle = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
                 try:
-                    _give(handle, group, 0o660)
+                    _apply(handle, group, 0o660)
                 finally:
                     os.close(handle)
-        _give(directory, group, 0o2770)
+        _apply(directory, group, 0o2770)
 
 
-def _give(handle: int, group: int, more: int) -> None:
-    found, path = os.fstat(handle), f"/proc/self/fd/{handle}"
-    if stat.S_ISLNK(found.st_mode):
+def _apply(handle: int, group: int, mode_bits: int) -> None:
+    status, path = os.fstat(handle), f"/proc/self/fd/{handle}"
+    if stat.S_ISLNK(status.st_mode):
         return
-    if found.st_gid != group:
+    if status.st_gid != group:
         os.chown(path, -1, group)
-    if found.st_mode & more != more:
-        os.chmod(path, stat.S_IMODE(found.st_mode) | more)  # noqa: PTH101 - what was opened, whatever its name leads to by now
+    if status.st_mode & mode_bits != mode_bits:
+        os.chmod(path, stat.S_IMODE(status.st_mode) | mode_bits)  # noqa: PTH101 - by descriptor, because the name may have been replaced

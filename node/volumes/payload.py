@@ -32,7 +32,7 @@ Payload = dict[str, File]  # relative path -> file
 
 
 def _selected(
-    data: Mapping[str, bytes], items: tuple[KeyToPath, ...], default_mode: int, *, what: str, optional: bool
+    data: Mapping[str, bytes], items: tuple[KeyToPath, ...], default_mode: int, *, kind: str, optional: bool
 ) -> Payload:
     if not items:
         return {key: File(value, default_mode) for key, value in data.items()}
@@ -41,29 +41,29 @@ def _selected(
         if item.key in data:
             files[item.path] = File(data[item.key], item.mode if item.mode is not None else default_mode)
         elif not optional:
-            raise ConfigError(f"{what} references non-existent config key: {item.key}")
+            raise ConfigError(f"{kind} references non-existent config key: {item.key}")
     return files
 
 
 def _config_map(pod: Pod, source: ConfigMapVolumeSource, around: Surroundings) -> Payload:
-    held = around.config_maps.get(f"{pod.namespace}/{source.name}")
-    if held is None:
+    config_map = around.config_maps.get(f"{pod.namespace}/{source.name}")
+    if config_map is None:
         if source.optional:
             return {}
         raise ConfigError(f'configmap "{source.name}" not found')
-    data = {key: value.encode() for key, value in held.data.items()}
-    data |= {key: base64.b64decode(value) for key, value in held.binary_data.items()}
-    return _selected(data, source.items, source.default_mode, what="configmap", optional=source.optional)
+    data = {key: value.encode() for key, value in config_map.data.items()}
+    data |= {key: base64.b64decode(value) for key, value in config_map.binary_data.items()}
+    return _selected(data, source.items, source.default_mode, kind="configmap", optional=source.optional)
 
 
 def _secret(pod: Pod, source: SecretVolumeSource, around: Surroundings) -> Payload:
-    held = around.secrets.get(f"{pod.namespace}/{source.secret_name}")
-    if held is None:
+    secret = around.secrets.get(f"{pod.namespace}/{source.secret_name}")
+    if secret is None:
         if source.optional:
             return {}
         raise ConfigError(f'secret "{source.secret_name}" not found')
-    data = {key: base64.b64decode(value) for key, value in held.data.items()}
-    return _selected(data, source.items, source.default_mode, what="secret", optional=source.optional)
+    data = {key: base64.b64decode(value) for key, value in secret.data.items()}
+    return _selected(data, source.items, source.default_mode, kind="secret", optional=source.optional)
 
 
 def _downward(pod: Pod, source: DownwardAPIVolumeSource, around: Surroundings) -> Payload:
@@ -112,23 +112,22 @@ def _token(pod: Pod, source: dict[str, Any], mode: int, around: Surroundings) ->
 
 
 def _user(pod: Pod) -> int | None:
-    """The user that all containers of a pod run as; None: they differ, or do not say."""
-    own = pod.spec.security_context.run_as_user if pod.spec.security_context else None
+    """Return the runAsUser that all containers of a pod share, or None if it differs or is unset."""
+    pod_user = pod.spec.security_context.run_as_user if pod.spec.security_context else None
     users = {
         container.security_context.run_as_user
         if container.security_context and container.security_context.run_as_user is not None
-        else own
+        else pod_user
         for container in (*pod.spec.init_containers, *pod.spec.containers)
     }
     return users.pop() if len(users) == 1 else None
 
 
 def payload(pod: Pod, volume: Volume, around: Surroundings) -> Payload | None:
-    """The files of a volume whose content comes from the API; None for other volumes.
+    """Return the files of a volume whose content comes from the API; None for other volumes.
 
     Raises:
-        ConfigError: an object or a key that it names and that is not optional is not there, or two of its paths exclude
-            each other.
+        ConfigError: a required object or key is missing, or two paths conflict.
     """
     files: Payload | None = None
     if volume.config_map is not None:
@@ -140,7 +139,7 @@ def payload(pod: Pod, volume: Volume, around: Surroundings) -> Payload | None:
     elif volume.projected is not None:
         files = _projected(pod, volume.projected, around)
     for path in files or ():
-        for above in PurePosixPath(path).parents:
-            if str(above) in (files or ()):
-                raise ConfigError(f"path {str(above)!r} is a file, and {path!r} needs it to be a directory")
+        for parent in PurePosixPath(path).parents:
+            if str(parent) in (files or ()):
+                raise ConfigError(f"path {str(parent)!r} is a file, and {path!r} needs it to be a directory")
     return files

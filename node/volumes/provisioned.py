@@ -3,16 +3,16 @@
     PARENT/pvc-…        where its pods find it
     PARENT/pvc-….img    the sparse image that is mounted there, or that is the device of a block volume
 
-A directory is held to its size by the disk's project quotas; where there are none, by being a file system of its own,
-in an image. Where that is not possible either, and for directories that were made before images, the size is only
-watched (`VolumeUsage.enforced`).
+A directory's size limit is enforced by project quotas or, without them, by a loop-mounted disk image. If neither is
+possible, or the directory predates disk images, its usage is only monitored (`VolumeUsage.enforced`).
 
-A volume begins with the first pod that uses it, a copy of another one (`copies`) as soon as the node learns of it, and ends
-when the control plane says that it goes, at once or after its time in the `trash`. Nothing else deletes one:
-not a pod's end, not the agent's, and not that the control plane no longer sends the volume.
-That a volume has data is recorded twice: in the agent's notes, and in an annotation
-of the PersistentVolume, which outlives this host (`health`). If either exists and the data does not, no pod may start over
-with an empty volume until an administrator accepts the loss.
+A volume is created for its first pod. A clone (`copies`) is created as soon as the node learns of it. A volume is
+deleted only when the control plane requests it, immediately or after its time in the `trash`. It is not deleted when a
+pod or the agent stops, or when the control plane stops sending the volume.
+
+The existence of data is recorded twice: in the agent's notes, and in an annotation of the PersistentVolume, which
+outlives this host (`health`). If either record exists but the data is missing, no pod may start with an empty volume
+until an administrator accepts the loss.
 """
 
 from __future__ import annotations
@@ -69,17 +69,17 @@ MakeRoom = Callable[[PersistentVolume], Coroutine[Any, Any, None]]  # see `Trash
 
 
 def volume_lock(volume: PersistentVolume) -> threading.RLock:
-    """The lock that is held while a volume's files are changed or examined."""
+    """Return the lock that is held while a volume's files are changed or examined."""
     return _volume_locks[path_of(volume).name]
 
 
 def description_of(path: Path) -> Path:
-    """The file that says whose data the volume at a path holds (`inventory`)."""
+    """Return the file that says whose data the volume at a path holds (`inventory`)."""
     return path.with_name(f".{path.name}.json")
 
 
 def read_description(path: Path) -> dict[str, Any]:
-    """The contents of that file; empty if there is none. Raises OSError."""
+    """Read a volume's description file. Return {} if it is missing or invalid. Raises OSError."""
     try:
         return msgspec.json.decode(description_of(path).read_bytes(), type=dict[str, Any])
     except (FileNotFoundError, msgspec.DecodeError):
@@ -103,7 +103,7 @@ def is_block(volume: PersistentVolume) -> bool:
 
 
 def size_of(volume: PersistentVolume) -> int:
-    """What a volume is to hold, in bytes."""
+    """Return a volume's capacity in bytes."""
     return quantity.units(str(volume.spec["capacity"]["storage"]))
 
 
@@ -132,7 +132,7 @@ def is_missing(volume: PersistentVolume, notes: Path) -> bool:
 
 
 def prepare(volume: PersistentVolume, notes: Path) -> Path:
-    """Where a volume lies, a directory or a device; made if it is not there yet. `notes` is the directory of notes.
+    """Create and mount a volume if necessary, and return its directory or device.
 
     Raises:
         ConfigError: its data is not where it was, or it can't be provided on this host.
@@ -210,7 +210,7 @@ def record_layout(volume: PersistentVolume, notes: Path) -> None:
 
 
 def copy(volume: PersistentVolume, notes: Path) -> None:
-    """Make a volume that begins as a copy of another one, if it is not there yet. Raises ConfigError, OSError."""
+    """Create a clone of another volume, unless it already exists. Raises ConfigError, OSError."""
     original, path = Path(volume.metadata.annotations[COPY_OF]), path_of(volume)
     with _volume_locks[original.name], volume_lock(volume):
         if expected_layout(volume, notes):
@@ -238,45 +238,47 @@ def _will_copy_image(volume: PersistentVolume, notes: Path) -> bool:
 
 def _copy_directory(volume: PersistentVolume, original: Path) -> None:
     path = path_of(volume)
-    fresh = path.with_name(f".{path.name}")
-    shutil.rmtree(fresh, ignore_errors=True)
-    fresh.mkdir()
+    temporary = path.with_name(f".{path.name}")
+    shutil.rmtree(temporary, ignore_errors=True)
+    temporary.mkdir()
     if quota.project_of(original):
-        quota.limit(fresh, size_of(volume))
-    copies.copy_directory(original, fresh)
-    fresh.rename(path)
+        quota.limit(temporary, size_of(volume))
+    copies.copy_directory(original, temporary)
+    temporary.rename(path)
 
 
 def _make_device(volume: PersistentVolume) -> None:
-    if why := diskimage.missing():
-        raise ConfigError(f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {why}')
+    if reason := diskimage.missing():
+        raise ConfigError(
+            f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {reason}'
+        )
     diskimage.create(image_of(volume), size_of(volume), formatted=False)
 
 
 def _make_directory(volume: PersistentVolume) -> None:
     path = path_of(volume)
-    wanted = volume.metadata.annotations.get(SIZE) != WATCHED
-    by_quota = wanted and quota.available(path.parent)
-    if wanted and not by_quota:
-        why = diskimage.missing()
-        if not why:
+    enforce = volume.metadata.annotations.get(SIZE) != WATCHED
+    by_quota = enforce and quota.available(path.parent)
+    if enforce and not by_quota:
+        reason = diskimage.missing()
+        if not reason:
             diskimage.create(image_of(volume), size_of(volume), formatted=True)
             return
         log.warning(
             "the size limit of volume %s is monitored but not enforced: there are no project quotas, and %s",
             volume.name,
-            why,
+            reason,
         )
-    fresh = path.with_name(f".{path.name}")  # it appears with its mode and limit
-    fresh.mkdir(exist_ok=True)
-    fresh.chmod(0o777)
+    temporary = path.with_name(f".{path.name}")  # it appears with its mode and limit
+    temporary.mkdir(exist_ok=True)
+    temporary.chmod(0o777)
     if by_quota:
-        quota.limit(fresh, size_of(volume))
-    fresh.rename(path)
+        quota.limit(temporary, size_of(volume))
+    temporary.rename(path)
 
 
 def grow(volume: PersistentVolume) -> None:
-    """Let a volume that is in use have the size that it is to have by now. Raises OSError."""
+    """Expand a volume that is in use to its current capacity. Raises OSError."""
     with volume_lock(volume):
         _grow(volume)
 
@@ -292,23 +294,23 @@ def _grow(volume: PersistentVolume) -> None:
 
 
 def measure(volume: PersistentVolume, place: Path) -> VolumeUsage:
-    """How full a directory is; where nothing holds it to its size, what is there is counted. Raises OSError."""
-    path, whole = path_of(volume), of_file_system(place)
+    """Return a volume's usage. Without an enforced limit, its files are counted. Raises OSError."""
+    path, usage = path_of(volume), of_file_system(place)
     if path.is_mount() or quota.project_of(path):
-        return whole
+        return usage
     size = size_of(volume)
     used, inodes = tree_size(place)
-    left = max(0, min(size - used, whole.available))
-    return dataclasses.replace(whole, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)
+    left = max(0, min(size - used, usage.available))
+    return dataclasses.replace(usage, capacity=size, used=used, available=left, inodes_used=inodes, enforced=False)
 
 
 def to_delete(volume: PersistentVolume) -> bool:
-    """Whether a volume that was made here is on its way out, and no claim has it."""
+    """Whether a provisioned volume is being deleted and is no longer protected by a claim."""
     return is_local(volume) and volume.deleting and PROTECTION not in volume.metadata.finalizers
 
 
 def to_copy(volume: PersistentVolume) -> bool:
-    """Whether a volume is to begin as a copy of another one."""
+    """Whether a volume is a clone of another volume."""
     return is_local(volume) and not volume.deleting and COPY_OF in volume.metadata.annotations
 
 
@@ -331,7 +333,7 @@ def delete(volume: PersistentVolume, notes: Path) -> None:
 
 
 class ProvisionedVolumes:
-    """The node's volumes that were made for claims. `failed` is called with one that can't be copied yet, and why."""
+    """Clones and deletes the node's provisioned volumes. `failed` gets a volume that cannot be cloned, and the reason."""
 
     def __init__(
         self,
@@ -350,34 +352,36 @@ class ProvisionedVolumes:
         self._sleep = sleep
         self._failed = failed
         self._make_room = make_room
-        self._gone: set[str] = set()  # uids of those that are deleted
-        self._copied: set[str] = set()  # and of copies that are whole
-        self._copying = ""  # the one that is made now
+        self._deleted: set[str] = set()  # uids
+        self._copied: set[str] = set()  # uids of complete clones
+        self._copying = ""  # uid of the clone in progress
         self._requested = asyncio.Event()
         self._copy_requested = asyncio.Event()
 
     def names(self) -> list[str]:
-        """Those that are there, for the node's `status.volumesInUse`: a volume does not go before its data."""
-        mine: Iterable[PersistentVolume] = self._volumes.values()
-        return sorted(name_on_node(one.name) for one in mine if is_local(one) and self._is_there(one))
+        """Return the names for the node's `status.volumesInUse`, which keeps a PersistentVolume until its data is gone."""
+        volumes: Iterable[PersistentVolume] = self._volumes.values()
+        return sorted(name_on_node(volume.name) for volume in volumes if is_local(volume) and self._is_present(volume))
 
-    def _is_there(self, volume: PersistentVolume) -> bool:
-        return volume.uid not in self._gone and (not to_copy(volume) or volume.uid in self._copied)
+    def _is_present(self, volume: PersistentVolume) -> bool:
+        return volume.uid not in self._deleted and (not to_copy(volume) or volume.uid in self._copied)
 
     def wake(self) -> None:
-        """Volumes changed. Report new ones at once, even during deletions, or they might go before their data."""
+        """Handle changed volumes. Report new ones at once, even during a deletion, or they could be removed before
+        their data.
+        """
         self._changed()
         self._requested.set()
         self._copy_requested.set()
 
     async def copy(self) -> None:
-        """Make the copies that are asked for, until cancelled."""
+        """Create the requested clones, until cancelled."""
         await self._in_thread(freezing.thaw, self._notes)
         await self._in_thread(staging.sweep, self._notes)
         while True:
             await self._copy_requested.wait()
             self._copy_requested.clear()
-            self._copied &= {one.uid for one in self._volumes.values()}
+            self._copied &= {volume.uid for volume in self._volumes.values()}
             for name in list(self._volumes):
                 volume = self._volumes.get(name)
                 if volume is None or not to_copy(volume) or volume.uid in self._copied:
@@ -394,25 +398,29 @@ class ProvisionedVolumes:
                     self._copied.add(volume.uid)
                     self._changed()
                 self._copying = ""
-                self._requested.set()  # it may have to go by now
+                self._requested.set()  # it may have been marked for deletion meanwhile
             if self._copy_requested.is_set():
                 await self._sleep(RETRY_S)
 
     async def run(self) -> None:
-        """Delete what is to go, until cancelled."""
+        """Delete the volumes that are marked for deletion, until cancelled."""
         while True:
             await self._requested.wait()
             self._requested.clear()
-            self._gone &= {one.uid for one in self._volumes.values()}
-            kept = {*self._gone, self._copying}
-            for volume in [one for one in self._volumes.values() if to_delete(one) and one.uid not in kept]:
+            self._deleted &= {volume.uid for volume in self._volumes.values()}
+            skipped = {*self._deleted, self._copying}
+            for volume in [
+                candidate
+                for candidate in self._volumes.values()
+                if to_delete(candidate) and candidate.uid not in skipped
+            ]:
                 try:
                     await self._in_thread(delete, volume, self._notes)
                 except (ConfigError, OSError) as error:
                     log.warning("cannot delete volume %s, will retry: %s", volume.name, error)
                     self._requested.set()
                 else:
-                    self._gone.add(volume.uid)
+                    self._deleted.add(volume.uid)
             self._changed()
             if self._requested.is_set():
                 await self._sleep(RETRY_S)

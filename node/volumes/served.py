@@ -1,7 +1,7 @@
 """Tracks the plug-in volumes of running pods: which exist, where they are mounted, and which threads still use them.
 
-A pod that stops does not wait for what was begun for it; the thread goes on. So a pod's end waits for such a thread,
-and what comes later still is refused: nothing is mounted for a pod that is gone.
+Stopping a pod does not interrupt a thread that is setting up its volumes. So teardown waits for that thread, and later
+setup calls are refused: nothing is mounted for a deleted pod.
 """
 
 from __future__ import annotations
@@ -35,53 +35,53 @@ class MountedVolume:
 @dataclass(slots=True)
 class _Pod:
     volumes: dict[str, MountedVolume] = field(default_factory=dict)  # by name
-    working: threading.Lock = field(default_factory=threading.Lock)
+    lock: threading.Lock = field(default_factory=threading.Lock)
     gone: bool = False
 
 
 class ServedVolumes:
-    """All such volumes on this node. Everything but `find` may wait for storage."""
+    """The plug-in volumes on this node. Every method except `find` may block on storage."""
 
     def __init__(self, plugins: Iterable[VolumePlugin], kubelet_paths: KubeletPaths) -> None:
         self._kubelet_paths = kubelet_paths
         self._plugins = {plugin.source: plugin for plugin in plugins}
         self._pods: defaultdict[str, _Pod] = defaultdict(_Pod)
-        self._alone: dict[str, str] = {}  # by volume that one pod may have to itself: that pod's uid
+        self._exclusive_users: dict[str, str] = {}  # pod uid by ReadWriteOncePod volume
 
     def find(self, pod_uid: str, name: str) -> MountedVolume | None:
-        """A volume that is set up."""
+        """Return a volume that is set up."""
         return self._pods[pod_uid].volumes.get(name) if pod_uid in self._pods else None
 
     def set_up(self, pod: Pod, volume: Volume, around: Surroundings) -> None:
         """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
-        held = self._pods[pod.uid]
+        state = self._pods[pod.uid]
         plugin, use = claims.find(pod, volume, around, self._plugins)
-        with held.working:
-            if held.gone:
+        with state.lock:
+            if state.gone:
                 raise ConfigError(f"pod {pod.key} no longer exists")
-            self._refuse_second(use)
-            mounted = held.volumes[volume.name] = MountedVolume(plugin, use, plugin.set_up(use))
+            self._check_exclusive(use)
+            mounted = state.volumes[volume.name] = MountedVolume(plugin, use, plugin.set_up(use))
             self._kubelet_paths.publish(pod.uid, mounted.kubelet_path, mounted.place)
 
-    def _refuse_second(self, use: VolumeUse) -> None:
-        """Keep a volume of the mode ReadWriteOncePod to one pod, also where no scheduler was asked. Raises ConfigError."""
+    def _check_exclusive(self, use: VolumeUse) -> None:
+        """Enforce ReadWriteOncePod, also for pods that bypassed the scheduler. Raises ConfigError."""
         volume = use.volume
         if volume is None or "ReadWriteOncePod" not in volume.spec.get("accessModes", ()):
             return
-        if self._alone.setdefault(volume.name, use.pod.uid) != use.pod.uid:
+        if self._exclusive_users.setdefault(volume.name, use.pod.uid) != use.pod.uid:
             raise ConfigError("volume uses the ReadWriteOncePod access mode and is already in use by another pod")
 
     def refresh(self, pod: Pod, volume: Volume, around: Surroundings) -> None:
-        """Let a volume follow what its pod names. Raises ConfigError, OSError."""
-        held = self._pods[pod.uid]
-        before = held.volumes.get(volume.name)
+        """Update a mounted volume from the current API objects. Raises ConfigError, OSError."""
+        state = self._pods[pod.uid]
+        before = state.volumes.get(volume.name)
         if before is None:
-            return  # it will be set up with what there is by then
+            return  # its setup will use the current objects
         _, use = claims.find(pod, volume, around, self._plugins)
-        with held.working:
-            if not held.gone:
+        with state.lock:
+            if not state.gone:
                 before.plugin.refresh(use)
-                held.volumes[volume.name] = MountedVolume(before.plugin, use, before.place)
+                state.volumes[volume.name] = MountedVolume(before.plugin, use, before.place)
 
     def remount_if_needed(self, pod_uid: str, name: str) -> None:
         """Set up a volume again if its mount has failed since. Raises ConfigError, OSError."""
@@ -91,7 +91,7 @@ class ServedVolumes:
         has_failed = served.plugin.needs_remount(served.use, served.place)
         if has_failed or not self._kubelet_paths.is_current(pod_uid, served.kubelet_path, served.place):
             pod = self._pods[pod_uid]
-            with pod.working:
+            with pod.lock:
                 if pod.gone:
                     return
                 if has_failed:
@@ -99,15 +99,15 @@ class ServedVolumes:
                 self._kubelet_paths.publish(pod_uid, served.kubelet_path, served.place)
 
     def measure(self, pod_uid: str, name: str) -> VolumeUsage | None:
-        """How full a volume is; None: it isn't set up, or can't be measured. Raises OSError."""
-        found = self.find(pod_uid, name)
-        return found.plugin.measure(found.use, found.place) if found is not None else None
+        """Return a volume's usage, or None if it is not set up or cannot be measured. Raises OSError."""
+        mounted = self.find(pod_uid, name)
+        return mounted.plugin.measure(mounted.use, mounted.place) if mounted is not None else None
 
     def tear_down(self, pod_uid: str) -> None:
         """Tear down all of a pod's volumes, whichever agent set them up. Raises the first error when all were tried."""
-        held = self._pods[pod_uid]
-        with held.working:
-            held.gone = True
+        state = self._pods[pod_uid]
+        with state.lock:
+            state.gone = True
             self._kubelet_paths.unmount(pod_uid)
             problem: Exception | None = None
             for plugin in self._plugins.values():
@@ -118,5 +118,5 @@ class ServedVolumes:
         if problem is not None:
             raise problem
         self._pods.pop(pod_uid, None)
-        for volume in [volume for volume, holder in list(self._alone.items()) if holder == pod_uid]:
-            self._alone.pop(volume, None)
+        for volume in [volume for volume, holder in list(self._exclusive_users.items()) if holder == pod_uid]:
+            self._exclusive_users.pop(volume, None)

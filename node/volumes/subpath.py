@@ -17,7 +17,7 @@ from node.host import mounts as kernel
 
 
 def bind_mount(top: Path, parts: Iterable[str], place: Path) -> Path:
-    """Mount what lies below a directory at a place of its own, instead of what an earlier attempt had there. Raises OSError."""
+    """Bind-mount a subPath of `top` at `place`, replacing the mount of an earlier attempt. Raises OSError."""
     kernel.unmount(place)
     if place.is_dir():
         place.rmdir()
@@ -33,23 +33,23 @@ def bind_mount(top: Path, parts: Iterable[str], place: Path) -> Path:
 
 
 def opened(top: Path, parts: Iterable[str]) -> int:
-    """A handle on what lies below a directory; no link is followed. Raises OSError.
+    """Open a subPath of `top` without following symlinks, and return the descriptor. Raises OSError.
 
-    Directories that are missing are made with the mode of the first one, so that whoever may write there may write in them, too.
+    Missing directories are created with the mode of `top`, so that the volume's users can write to them.
     """
     handle = os.open(top, os.O_PATH | os.O_DIRECTORY)
     mode = stat.S_IMODE(os.fstat(handle).st_mode)
     try:
         for part in parts:
-            made = False
+            created = False
             with suppress(FileExistsError):
                 os.mkdir(part, dir_fd=handle)
-                made = True
-            below = os.open(part, os.O_PATH | os.O_NOFOLLOW, dir_fd=handle)
+                created = True
+            child = os.open(part, os.O_PATH | os.O_NOFOLLOW, dir_fd=handle)
             os.close(handle)
-            handle = below
-            if made and stat.S_ISDIR(os.fstat(handle).st_mode):
-                os.chmod(f"/proc/self/fd/{handle}", mode)  # noqa: PTH101 - what was opened, whatever its name leads to by now
+            handle = child
+            if created and stat.S_ISDIR(os.fstat(handle).st_mode):
+                os.chmod(f"/proc/self/fd/{handle}", mode)  # noqa: PTH101 - by descriptor, because the name may have been replaced
         if stat.S_ISLNK(os.fstat(handle).st_mode):
             raise OSError(errno.ELOOP, "the path was replaced by a symbolic link")
     except BaseException:

@@ -1,11 +1,11 @@
 """Sets up pods' volumes before their containers start, keeps them up to date, and tears them down afterwards.
 
-Except for hostPath and what plug-ins serve (`served`), every volume is below the pod's own directory, so that cleaning
-up after a crash is unmounting and deleting that directory. Secrets lie in a memory file system and leave no trace on
-the disk. What outlives its pod is never mounted anywhere below a directory that is deleted with all it holds: parts of
-claims (subPath) have a place of their own, from which only empty directories are removed.
+Except for hostPath and plug-in volumes (`served`), every volume is below its pod's directory, so cleanup after a crash
+only has to unmount and delete that directory. Secrets are on a tmpfs and never reach the disk. Persistent data is never
+mounted below a directory that is deleted recursively: the subPaths of claims are mounted in a separate tree, from which
+only empty directories are removed.
 
-Everything here waits for disks, and what a hostPath leads to may never answer: it is called in threads (`node.host.isolation`).
+Everything here blocks on disks, and a hostPath may hang forever, so call it in a thread (`node.host.isolation`).
 """
 
 from __future__ import annotations
@@ -32,10 +32,11 @@ from node.volumes.subpath import bind_mount, opened
 from steersman import quantity
 from steersman.types.core import Container, Pod, Volume
 
-VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes, and mounts of parts of them
-CLAIM_PARTS = "claimparts"  # beside the pods' directories: mounts of parts of their claims
-PROVISIONED_RECORDS = "claimvolumes"  # there, too: notes of the volumes that were made here (`provisioned`)
-POD_MOUNTS = "podmounts"  # there, too: what plug-ins mount for single pods
+VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes and its subPath mounts
+# Beside the pods' directories:
+CLAIM_PARTS = "claimparts"  # subPath mounts of claims
+PROVISIONED_RECORDS = "claimvolumes"  # notes of provisioned volumes (`provisioned`)
+POD_MOUNTS = "podmounts"  # plug-ins' per-pod mounts
 
 
 class Volumes:
@@ -45,34 +46,36 @@ class Volumes:
         self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
-        self.made = pods_root.parent / PROVISIONED_RECORDS
+        self.notes = pods_root.parent / PROVISIONED_RECORDS
         self._served = ServedVolumes(
-            (*claims.sources(self.made, pods_root.parent / POD_MOUNTS), *plugins), self._kubelet_paths
+            (*claims.sources(self.notes, pods_root.parent / POD_MOUNTS), *plugins), self._kubelet_paths
         )
-        self._turns: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)  # by pod: who writes its files
+        # held while writing a pod's files
+        self._pod_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
 
     def path(self, pod: Pod, volume: Volume) -> Path:
-        """Where a volume lies on the host. Raises VolumeError when it is a plug-in's that is not set up."""
+        """Return a volume's host path. Raises VolumeError for a plug-in volume that is not set up."""
         if claims.is_served(volume):
             return self._find(pod, volume).place
         return Path(volume.host_path.path) if volume.host_path else self._root / pod.uid / VOLUMES / volume.name
 
     def _find(self, pod: Pod, volume: Volume) -> MountedVolume:
-        found = self._served.find(pod.uid, volume.name)
-        if found is None:
+        mounted = self._served.find(pod.uid, volume.name)
+        if mounted is None:
             raise VolumeError(volume.name, f'volume "{volume.name}" is not set up yet')
-        return found
+        return mounted
 
-    def set_up(self, pod: Pod, around: Surroundings, wanted: frozenset[str] | None = None) -> None:
-        """Make every volume of a pod, or those that are `wanted`, or repair them. Idempotent.
+    def set_up(self, pod: Pod, around: Surroundings, names: frozenset[str] | None = None) -> None:
+        """Set up or repair a pod's volumes, or only those in `names`. Idempotent.
 
         Raises:
-            VolumeError: the first that cannot be made; VolumeWaits: nothing is wrong with it yet.
+            VolumeError: for the first volume that fails.
+            VolumeWaits: a volume is still being prepared.
         """
-        with self._turns[pod.uid]:
+        with self._pod_locks[pod.uid]:
             self._kubelet_paths.add_pod(pod.uid)
             for volume in pod.spec.volumes:
-                if wanted is not None and volume.name not in wanted:
+                if names is not None and volume.name not in names:
                     continue
                 try:
                     self._set_up(pod, volume, around)
@@ -94,7 +97,7 @@ class Volumes:
             kernel.mount_tmpfs(path, _tmpfs_options(volume))
         if volume.empty_dir is not None:
             _open_to_all(path, group_of(pod), sticky=_in_memory(volume))
-        elif volume.image is None:  # its files are there when the first container starts that mounts it
+        elif volume.image is None:  # an image volume is mounted when its first container starts
             self._fill(pod, volume, around)
         self._kubelet_paths.publish(pod.uid, kubeletpaths.of_pod_volume(volume), path)
 
@@ -119,13 +122,13 @@ class Volumes:
         """
         changed = []
         problem: VolumeError | None = None
-        with self._turns[pod.uid]:
+        with self._pod_locks[pod.uid]:
             for volume in pod.spec.volumes:
                 try:
                     if claims.is_served(volume):
                         self._served.refresh(pod, volume, around)
                     if not _comes_from_api(volume) or volume.image or not self.path(pod, volume).exists():
-                        continue  # what is not set up yet will be with what there is by then
+                        continue  # a later setup uses the current objects
                     if self._fill(pod, volume, around):
                         changed.append(volume.name)
                 except (ConfigError, OSError) as error:
@@ -135,20 +138,20 @@ class Volumes:
         return changed
 
     def mounts(self, pod: Pod, container: Container, variables: Mapping[str, str]) -> list[Mount]:
-        """What a container with these environment variables sees of its pod's volumes.
+        """Return a container's mounts. `variables` are used to expand subPathExpr.
 
         Raises:
             VolumeError: it mounts a volume that the pod does not have, or a sub-path that leads out of it.
             ConfigError: a sub-path names variables that are not there.
         """
         volumes = {volume.name: volume for volume in pod.spec.volumes}
-        found = []
-        for number, wanted in enumerate(container.volume_mounts):
-            volume = volumes.get(wanted.name)
+        mounts = []
+        for number, mount in enumerate(container.volume_mounts):
+            volume = volumes.get(mount.name)
             if volume is None:
                 raise VolumeError(
-                    wanted.name,
-                    f'container "{container.name}" mounts volume "{wanted.name}", which is not defined in the pod',
+                    mount.name,
+                    f'container "{container.name}" mounts volume "{mount.name}", which is not defined in the pod',
                 )
             try:
                 self._served.remount_if_needed(pod.uid, volume.name)
@@ -157,31 +160,31 @@ class Volumes:
             source = self.path(pod, volume)
             if self._is_block(pod, volume):
                 raise VolumeError(volume.name, _mismatch(volume, "Block", "volumeMounts"))
-            if part := sub_path(wanted, variables):
-                source = self._part(pod, volume, part, f"{container.name}-{number}")
-            found.append(
+            if part := sub_path(mount, variables):
+                source = self._prepare_sub_path(pod, volume, part, f"{container.name}-{number}")
+            mounts.append(
                 Mount(
                     str(source),
-                    wanted.mount_path,
-                    read_only=wanted.read_only or _comes_from_api(volume) or _is_read_only(volume),
-                    recursive_read_only=wanted.read_only and wanted.recursive_read_only != "Disabled",
-                    propagation=wanted.mount_propagation,
+                    mount.mount_path,
+                    read_only=mount.read_only or _comes_from_api(volume) or _is_read_only(volume),
+                    recursive_read_only=mount.read_only and mount.recursive_read_only != "Disabled",
+                    propagation=mount.mount_propagation,
                     flags=("nosuid", "nodev", "noexec") if volume.image is not None else (),
                     relabel=self._may_relabel(pod, volume),
                 )
             )
-        return found
+        return mounts
 
     def devices(self, pod: Pod, container: Container) -> list[Device]:
-        """The block volumes that a container gets as devices. Raises VolumeError."""
+        """Return the block volumes that a container gets as devices. Raises VolumeError."""
         volumes = {volume.name: volume for volume in pod.spec.volumes}
-        found = []
-        for wanted in container.volume_devices:
-            volume = volumes.get(wanted.name)
+        devices = []
+        for device in container.volume_devices:
+            volume = volumes.get(device.name)
             if volume is None or not self._is_block(pod, volume):
-                raise VolumeError(wanted.name, _mismatch(volume or Volume(wanted.name), "Filesystem", "volumeDevices"))
-            found.append(Device(str(self.path(pod, volume)), wanted.device_path, read_only=_is_read_only(volume)))
-        return found
+                raise VolumeError(device.name, _mismatch(volume or Volume(device.name), "Filesystem", "volumeDevices"))
+            devices.append(Device(str(self.path(pod, volume)), device.device_path, read_only=_is_read_only(volume)))
+        return devices
 
     def _is_block(self, pod: Pod, volume: Volume) -> bool:
         return claims.is_served(volume) and self._find(pod, volume).use.is_block
@@ -195,19 +198,19 @@ class Volumes:
         return mounted.plugin.source in ("local", "csi") and not any(mode.endswith("Many") for mode in modes)
 
     def measure(self, pod: Pod, volume: Volume) -> VolumeUsage | None:
-        """How full a plug-in's volume is; None: it isn't set up, or can't be measured. Raises OSError."""
+        """Return a plug-in volume's usage, or None if it is not set up or cannot be measured. Raises OSError."""
         return self._served.measure(pod.uid, volume.name)
 
-    def _part(self, pod: Pod, volume: Volume, wanted: str, name: str) -> Path:
-        """Where a container finds a part of a volume, which is made if it is missing. `name` is the mount's own. Raises
+    def _prepare_sub_path(self, pod: Pod, volume: Volume, relative: str, name: str) -> Path:
+        """Return the host path for a subPath, creating it if necessary. `name` identifies the mount. Raises
         VolumeError.
         """
         top = self.path(pod, volume).resolve()
-        path = (top / wanted).resolve()
+        path = (top / relative).resolve()
         if not path.is_relative_to(top):
-            raise VolumeError(volume.name, f"subPath {wanted!r} resolves to a path outside volume {volume.name!r}")
+            raise VolumeError(volume.name, f"subPath {relative!r} resolves to a path outside volume {volume.name!r}")
         if volume.image is not None and not path.exists():
-            raise VolumeError(volume.name, f"subPath {wanted!r} is not in image {volume.image.reference!r}")
+            raise VolumeError(volume.name, f"subPath {relative!r} is not in image {volume.image.reference!r}")
         try:
             if claims.is_served(volume):
                 return bind_mount(top, path.relative_to(top).parts, self._parts / pod.uid / name)
@@ -217,14 +220,14 @@ class Volumes:
                 os.close(opened(top, path.relative_to(top).parts))
         except OSError as error:
             raise VolumeError(
-                volume.name, f"subPath {wanted!r} of volume {volume.name!r} cannot be mounted: {error}"
+                volume.name, f"subPath {relative!r} of volume {volume.name!r} cannot be mounted: {error}"
             ) from error
         return path
 
     def tear_down(self, uid: str) -> None:
-        """Unmount all volumes of a pod, and delete those that end with it. Raises what keeps a plug-in's from being unmounted."""
-        self._turns.pop(uid, None)
-        _release_parts(self._parts / uid)
+        """Unmount a pod's volumes and delete the ephemeral ones. A plug-in's unmount error is passed on."""
+        self._pod_locks.pop(uid, None)
+        _unmount_sub_paths(self._parts / uid)
         self._served.tear_down(uid)
         self._kubelet_paths.remove_pod(uid)
         for directory in (self._root / uid / PARTS, self._root / uid / VOLUMES):
@@ -244,7 +247,7 @@ def _mismatch(volume: Volume, mode: str, field: str) -> str:
     return f"volume {volume.name} has volumeMode {mode}, but is specified in {field}"  # the kubelet's words
 
 
-def _release_parts(directory: Path) -> None:
+def _unmount_sub_paths(directory: Path) -> None:
     """Unmount claims' subPaths. They hold data, so only what is empty is removed."""
     if not directory.exists():
         return
@@ -255,7 +258,7 @@ def _release_parts(directory: Path) -> None:
 
 
 def _comes_from_api(volume: Volume) -> bool:
-    """Whether what a volume holds comes from the API, or from nowhere that is known here."""
+    """Whether a volume is none of emptyDir, hostPath and plug-in volumes. This includes unknown sources."""
     return volume.empty_dir is None and volume.host_path is None and not claims.is_served(volume)
 
 
@@ -281,7 +284,7 @@ def _tmpfs_options(volume: Volume) -> str:
 
 
 def _open_to_all(path: Path, group: int | None, *, sticky: bool) -> None:
-    """As the kubelet leaves an emptyDir. One in memory is sticky, without which some programs do not take it for /tmp."""
+    """Set an emptyDir's mode as the kubelet does. A tmpfs is sticky, which some programs require of /tmp."""
     if group is not None:
         os.chown(path, -1, group)
     path.chmod(0o777 | (stat.S_ISGID if group is not None else 0) | (stat.S_ISVTX if sticky else 0))

@@ -1,6 +1,6 @@
-"""Reconciles the agent's view with containerd's; containerd's state, and the events after it, decide.
+"""Reconciles the agent's view with containerd's state, which is authoritative.
 
-An agent that starts adopts the containers that ran on without it. One that was away from containerd finds the exits that it
+At start, the agent adopts the containers that kept running without it. After a reconnection, it finds the exits that it
 missed.
 """
 
@@ -61,29 +61,29 @@ class Reconciler:
         self._containers.exited(container_id, code, at)
 
     async def reconcile(self) -> None:
-        """Find exits that we missed, and what is left of starts that failed. Raises AioRpcError.
+        """Find missed exits and the leftovers of failed starts. Raises AioRpcError.
 
-        Only the first time are there containers to adopt. One that turns up later comes from a start that was given up,
-        and tried again since.
+        Only the first call adopts containers. An unknown container that appears later comes from an abandoned start,
+        which has been retried since.
         """
         self._starter.missed_events += 1
         entries = self._containers.entries.values()
         expected = [entry for entry in entries if entry.finishing is None and entry.container.running]
         metadata = self._client.metadata
-        found = await self._client.containers.List(
+        container_list = await self._client.containers.List(
             containers_pb2.ListContainersRequest(), metadata=metadata, timeout=CALL_S
         )
-        listed = await self._client.tasks.List(tasks_pb2.ListTasksRequest(), metadata=metadata, timeout=CALL_S)
-        tasks = {task.container_id or task.id: task for task in listed.tasks}
+        task_list = await self._client.tasks.List(tasks_pb2.ListTasksRequest(), metadata=metadata, timeout=CALL_S)
+        tasks = {task.container_id or task.id: task for task in task_list.tasks}
         if not self.ready.is_set():
             await self._images.load()
-            for record in found.containers:
+            for record in container_list.containers:
                 if LABEL + "pod-uid" in record.labels and record.id not in self._containers.entries:
                     try:
                         await self._adopt(record, tasks.get(record.id))
                     except grpc.aio.AioRpcError:
                         raise
-                    except Exception:  # one container's trouble; the others are adopted all the same
+                    except Exception:  # continue with the other containers
                         log.exception("cannot fully adopt container %s", record.id)
         for entry in expected:
             self._containers.check(entry, tasks.get(entry.container.id))

@@ -23,7 +23,7 @@ USER_LABEL = LABEL + "label."
 
 
 def labels(spec: ContainerSpec) -> dict[str, str]:
-    """The labels of a container's record; `container` reads them."""
+    """Return the labels of a container's record; `container` reads them."""
     key = spec.key
     return {
         LABEL + "pod-uid": key.pod_uid,
@@ -39,24 +39,26 @@ def labels(spec: ContainerSpec) -> dict[str, str]:
 
 
 def container(record: containers_pb2.Container, started: dict[str, Any] | None, pid: int, clock: Clock) -> Container:
-    """A container as its record and its `started` file describe it; `pid` is 0 when it does not run."""
-    held = record.labels
+    """Return a container as its record and its `started` file describe it; `pid` is 0 when it does not run."""
+    record_labels = record.labels
     return Container(
         id=record.id,
         key=ContainerKey(
-            pod_uid=held[LABEL + "pod-uid"],
-            namespace=held[LABEL + "namespace"],
-            pod=held[LABEL + "pod"],
-            container=held[LABEL + "container"],
-            attempt=int(held[LABEL + "attempt"]),
+            pod_uid=record_labels[LABEL + "pod-uid"],
+            namespace=record_labels[LABEL + "namespace"],
+            pod=record_labels[LABEL + "pod"],
+            container=record_labels[LABEL + "container"],
+            attempt=int(record_labels[LABEL + "attempt"]),
         ),
         image=record.image,
-        image_id=held[LABEL + "image-id"],
-        log_path=held[LABEL + "log-path"],
+        image_id=record_labels[LABEL + "image-id"],
+        log_path=record_labels[LABEL + "log-path"],
         pid=pid,
         started_at=dt.datetime.fromisoformat(started["at"]) if started else to_datetime(record.created_at, clock),
         labels=tuple(
-            (name.removeprefix(USER_LABEL), value) for name, value in held.items() if name.startswith(USER_LABEL)
+            (name.removeprefix(USER_LABEL), value)
+            for name, value in record_labels.items()
+            if name.startswith(USER_LABEL)
         ),
     )
 

@@ -16,7 +16,7 @@ from node.runtime.containers.records import LABEL
 
 
 async def delete_task(client: Containerd, container_id: str) -> None:
-    """Collect a container's task; one that still runs is ended first."""
+    """Delete a container's task, killing it first if it is still running."""
     request = tasks_pb2.DeleteTaskRequest(container_id=container_id)
     try:
         await client.tasks.Delete(request, metadata=client.metadata, timeout=CALL_S)
@@ -55,14 +55,14 @@ async def remove_snapshot(client: Containerd, container_id: str) -> None:
 
 
 async def leftovers(client: Containerd) -> set[str]:
-    """The ids for which anything exists: a container, a task, a snapshot. Raises AioRpcError."""
+    """Return the ids for which anything exists: a container, a task, a snapshot. Raises AioRpcError."""
     metadata = client.metadata
     tasks = await client.tasks.List(tasks_pb2.ListTasksRequest(), metadata=metadata, timeout=CALL_S)
     records = await client.containers.List(containers_pb2.ListContainersRequest(), metadata=metadata, timeout=CALL_S)
-    found = {record.id for record in records.containers} | {task.container_id or task.id for task in tasks.tasks}
+    ids = {record.id for record in records.containers} | {task.container_id or task.id for task in tasks.tasks}
     # Containers started by hand with `ctr` are left alone.
-    found -= {record.id for record in records.containers if LABEL + "pod-uid" not in record.labels}
+    ids -= {record.id for record in records.containers if LABEL + "pod-uid" not in record.labels}
     request = snapshots_pb2.ListSnapshotsRequest(snapshotter=client.snapshotter)
-    async for answer in client.snapshots.List(request, metadata=metadata, timeout=CALL_S):
-        found |= {info.name.rpartition("/")[2] for info in answer.info if LABEL + "pod-uid" in info.labels}
-    return found
+    async for response in client.snapshots.List(request, metadata=metadata, timeout=CALL_S):
+        ids |= {info.name.rpartition("/")[2] for info in response.info if LABEL + "pod-uid" in info.labels}
+    return ids

@@ -1,8 +1,8 @@
 """Reads from an image's file system before a container starts: its users, and the content of its volumes.
 
-The files may be in any layer and may be symbolic links, absolute ones too, so the root file system is mounted and
-entered: by a thread with a mount namespace and a root directory of its own, which vanish with it. Nothing of it can be
-seen, or left over, outside; and a link cannot lead out of the image.
+The files may be in any layer and may be absolute symbolic links. So a dedicated thread mounts the root file system in a
+private mount namespace and chroots into it. The mounts are invisible outside and vanish with the thread, and a link
+cannot lead out of the image.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ MAX_BYTES = 1 << 20  # of a file that is read
 
 
 async def read_files(mounts: Sequence[types_pb2.Mount], scratch: Path, paths: Sequence[str]) -> list[str]:
-    """The text of files of a root file system, "" for those it does not have. `scratch` is an empty directory.
+    """Return the text of files of a root file system, "" for those it does not have. `scratch` is an empty directory.
 
     Raises:
         RuntimeFailure: CreateContainerError: it cannot be mounted.
@@ -58,8 +58,8 @@ async def read_files(mounts: Sequence[types_pb2.Mount], scratch: Path, paths: Se
     return await _inside(mounts, scratch, read, "read the image's users")
 
 
-async def copy_directories(mounts: Sequence[types_pb2.Mount], scratch: Path, wanted: Mapping[str, Path]) -> None:
-    """Copy directories of a root file system to new places. One that it does not have is empty there.
+async def copy_directories(mounts: Sequence[types_pb2.Mount], scratch: Path, targets: Mapping[str, Path]) -> None:
+    """Copy directories of a root file system to new host paths. A missing source gives an empty directory.
 
     Raises:
         RuntimeFailure: CreateContainerError: it cannot be mounted, or copied.
@@ -68,7 +68,7 @@ async def copy_directories(mounts: Sequence[types_pb2.Mount], scratch: Path, wan
     def copy(enter: Callable[[], None]) -> None:
         handles = {}
         try:
-            for source, target in wanted.items():
+            for source, target in targets.items():
                 target.parent.mkdir(0o700, exist_ok=True)  # keeps the host's users from setuid programs and devices
                 target.mkdir()
                 handles[source] = os.open(target, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -112,13 +112,13 @@ async def fill_volume(mounts: Sequence[types_pb2.Mount], scratch: Path, source: 
 
 
 async def _inside(
-    mounts: Sequence[types_pb2.Mount], scratch: Path, work: Callable[[Callable[[], None]], T], doing: str
+    mounts: Sequence[types_pb2.Mount], scratch: Path, work: Callable[[Callable[[], None]], T], operation: str
 ) -> T:
-    """Work in a thread of its own, which enters the root file system when `work` calls what it is given."""
+    """Run `work` in a dedicated thread. Its argument is a function that enters the root file system."""
     try:
         return await in_daemon_thread(lambda: work(partial(_enter, mounts, scratch)))
     except OSError as error:
-        raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
+        raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{operation}: {error}") from error
 
 
 def _own_mounts() -> None:
@@ -128,22 +128,22 @@ def _own_mounts() -> None:
 
 def _enter(mounts: Sequence[types_pb2.Mount], scratch: Path) -> None:
     _own_mounts()
-    for each in mounts:
-        mount_lower(each, str(scratch))
+    for snapshot_mount in mounts:
+        mount_lower(snapshot_mount, str(scratch))
     os.chroot(scratch)
     os.chdir("/")
 
 
-def mount_lower(each: types_pb2.Mount, target: str) -> None:
-    """Mount what the snapshot stands on, without its writable top: that belongs to the container.
+def mount_lower(snapshot_mount: types_pb2.Mount, target: str) -> None:
+    """Mount a snapshot's lower layers, without the container's writable layer.
 
     Call it in a thread that is not reused, because it detaches the thread's working directory from the process's.
     """
-    if each.type != "overlay":
-        mount(each.source, target, "", MS_BIND | MS_REC)
+    if snapshot_mount.type != "overlay":
+        mount(snapshot_mount.source, target, "", MS_BIND | MS_REC)
         return
-    layers = next((o.partition("=")[2] for o in each.options if o.startswith("lowerdir=")), "").split(":")
-    if len(layers) == 1:  # overlayfs wants two; one is itself
+    layers = next((o.partition("=")[2] for o in snapshot_mount.options if o.startswith("lowerdir=")), "").split(":")
+    if len(layers) == 1:  # overlayfs needs at least two lower layers
         mount(layers[0], target, "", MS_BIND)
         return
     # The kernel reads one page of options, which holds some 50 absolute paths, or 400 relative ones.

@@ -1,7 +1,7 @@
-"""The cluster's own registry: what `steer image` puts there, served by every member of the control plane.
+"""Looks up images in the cluster's registry, which `steer image` fills and every control plane member serves.
 
-It is asked before any other, so an image that was built here runs under the name that it was given. Silence is not "not
-found": if no member answers, a node must not run a stranger's image of the same name instead.
+This registry is asked first, so an image that was built here runs under its given name. A timeout does not mean "not
+found": if no member responds, the node must not run an unrelated public image of the same name.
 """
 
 from __future__ import annotations
@@ -42,10 +42,11 @@ def member_addresses(slices: Iterable[EndpointSlice]) -> list[str]:
     """host:port of the members' HTTPS ports: the endpoints of the Service default/kubernetes."""
     return [
         f"[{address}]:{port.port}" if ":" in address else f"{address}:{port.port}"
-        for one in slices
-        if one.metadata.namespace == "default" and one.metadata.labels.get("kubernetes.io/service-name") == "kubernetes"
-        for port in one.ports
-        for endpoint in one.endpoints
+        for endpoint_slice in slices
+        if endpoint_slice.metadata.namespace == "default"
+        and endpoint_slice.metadata.labels.get("kubernetes.io/service-name") == "kubernetes"
+        for port in endpoint_slice.ports
+        for endpoint in endpoint_slice.endpoints
         for address in endpoint.addresses
     ]
 
@@ -62,7 +63,7 @@ def client_tls(ca: bytes, certificate: bytes, key: bytes) -> ssl.SSLContext:
 class _Lookup:
     """The latest answer about a name, which concurrent callers share."""
 
-    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     asked_at: float = -math.inf
     answer: Manifest | None = None
 
@@ -84,29 +85,29 @@ class ClusterImages:
         self._entropy = entropy
         self._lookups: WeakValueDictionary[str, _Lookup] = WeakValueDictionary()  # by name, while anyone waits
         self._silent_until: float | None = None
-        self._kept: tuple[Client, asyncio.TimerHandle] | None = None  # the last one that answered, and its expiry
+        self._idle: tuple[Client, asyncio.TimerHandle] | None = None  # the last one that answered, and its expiry
 
     def close(self) -> None:
         """Close the connection that is kept for the next lookup."""
-        if (client := self._take_kept()) is not None:
+        if (client := self._take_idle()) is not None:
             client.close()
 
-    def _take_kept(self) -> Client | None:
-        if self._kept is None:
+    def _take_idle(self) -> Client | None:
+        if self._idle is None:
             return None
-        (client, expiry), self._kept = self._kept, None
+        (client, expiry), self._idle = self._idle, None
         expiry.cancel()
         return client
 
-    def _keep(self, client: Client) -> None:
+    def _keep_idle(self, client: Client) -> None:
         self.close()
-        self._kept = client, asyncio.get_running_loop().call_later(KEEP_S, self.close)
+        self._idle = client, asyncio.get_running_loop().call_later(KEEP_S, self.close)
 
     async def find(self, reference: Reference, timeout_s: float | None = None) -> Source | None:
-        """The image of a name, or None if the cluster has no such image.
+        """Return an image's source, or None if the cluster has no such image.
 
         Raises:
-            RegistryError: no member said either.
+            RegistryError: no member gave a definite answer.
         """
         timeout_s = timeout_s or FIND_S
         clients: list[Client] = []
@@ -123,42 +124,44 @@ class ClusterImages:
                 if answer is None or client is not answer[0]:
                     client.close()
         if answer is None:
-            why = errors[-1] if errors else f"no control plane member responded within {timeout_s:g}s"
+            reason = errors[-1] if errors else f"no control plane member responded within {timeout_s:g}s"
             raise RegistryError(
-                f"{Cause.CLUSTER.value}: {why}", Cause.CLUSTER, status=errors[-1].status if errors else 0
+                f"{Cause.CLUSTER.value}: {reason}", Cause.CLUSTER, status=errors[-1].status if errors else 0
             )
         self._silent_until = None
         member, top = answer
-        self._keep(member)
+        self._keep_idle(member)
         if top is None:
             return None
         readers = [Client(client.endpoint) for client in sorted(clients, key=lambda client: client is not member)]
         return Source(RemoteImage(reference.repository, readers), top.digest, top=top)
 
     async def _clients(self) -> list[Client]:
-        """A client for each member, in a random order so that the nodes spread over them. The kept one comes first."""
+        """Return a client for each member: the idle one first, the others in random order to spread the load."""
         while not (members := self._members()):  # an agent that has just started learns them in a moment
             await asyncio.sleep(0.05)
         tls = self._tls()
         urls = [f"https://{member}/v2" for member in sorted(members, key=lambda _: self._entropy.jitter())]
         clients = []
-        if (kept := self._take_kept()) is not None:
-            if kept.endpoint.url in urls and kept.endpoint.tls() is tls:
-                urls.remove(kept.endpoint.url)
-                clients.append(kept)
+        if (idle := self._take_idle()) is not None:
+            if idle.endpoint.url in urls and idle.endpoint.tls() is tls:
+                urls.remove(idle.endpoint.url)
+                clients.append(idle)
             else:
-                kept.close()
+                idle.close()
         return clients + [Client(Endpoint(url, tls=lambda: tls, server_name=SERVED_NAME, direct=True)) for url in urls]
 
     async def lacks(self, reference: Reference) -> bool:
-        """Whether the cluster says that it has no such image. A silent cluster says nothing."""
+        """Whether the cluster confirms that it has no such image. False if it does not respond."""
         return await self.newest(reference) is None and self._silent_until is None
 
     async def newest(self, reference: Reference) -> Manifest | None:
-        """What a name stands for now; None if the cluster has no such image or is silent. Concurrent starts share a lookup."""
+        """Return a name's current manifest, or None if the cluster lacks it or does not respond. Callers share a
+        lookup.
+        """
         name, arrived = str(reference), self._clock.monotonic()
         lookup = self._lookups.setdefault(name, _Lookup())
-        async with lookup.turn:
+        async with lookup.lock:
             now = self._clock.monotonic()
             if self._silent_until is not None and now < self._silent_until:
                 return None

@@ -82,7 +82,7 @@ class _Request(NamedTuple):
 def describe(
     name: str, digest: str, manifest: Mapping[str, Any], config_digest: str, config: Mapping[str, Any]
 ) -> Image:
-    """An Image from the documents that make it up."""
+    """Return an Image from the documents that make it up."""
     run = config.get("config") or {}
     chain = chain_ids((config.get("rootfs") or {}).get("diff_ids") or ())
     blobs = (manifest["config"], *(manifest.get("layers") or ()))
@@ -105,7 +105,7 @@ def describe(
 
 
 def _healthcheck(config: Mapping[str, Any]) -> Healthcheck:
-    """An image's HEALTHCHECK, whose times are in nanoseconds."""
+    """Return an image's HEALTHCHECK, whose times are in nanoseconds."""
     seconds = (float(config.get(key) or 0) / 1e9 for key in ("Interval", "Timeout", "StartPeriod", "StartInterval"))
     interval, timeout, start_period, start_interval = seconds
     command, retries = health_command(config.get("Test") or []), int(config.get("Retries") or 0)
@@ -125,7 +125,7 @@ def _parse(name: str) -> Reference:
 
 
 class Images:
-    """The images of this node, by normalised name. Removing one behind its back makes a start fail once: see `forget`."""
+    """The node's images, by normalised name. An image that was removed externally fails one start: see `forget`."""
 
     def __init__(self, client: Containerd, settings: PullSettings, clock: Clock, entropy: Entropy) -> None:
         self._client = client
@@ -147,15 +147,15 @@ class Images:
         """Ask the cluster's own registry before any other; see ClusterImages."""
         self._cluster = ClusterImages(members, tls, self._clock, self._entropy)
 
-    # --- what is here ---------------------------------------------------------------------------------------------
+    # --- local images ---
 
     async def load(self) -> None:
         """Read containerd's images. Those that are not whole, or not unpacked, are left out: a pull repairs them."""
-        answer = await self._client.images.List(
+        response = await self._client.images.List(
             images_pb2.ListImagesRequest(), metadata=self._client.metadata, timeout=30
         )
         known = {}
-        for record in answer.images:
+        for record in response.images:
             try:
                 image = await self._read(record.name, record.target.digest)
                 known[record.name] = replace(image, grants=tuple(record.labels.get(access.GRANTS_LABEL, "").split()))
@@ -166,12 +166,12 @@ class Images:
 
     async def _read(self, name: str, digest: str) -> Image:
         stored: dict[str, Manifest] = {}
-        wanted = [digest]
-        for each in wanted:
-            data = await ignoring(self._client.read_content(each), grpc.StatusCode.NOT_FOUND)
-            if data is not None and each not in stored:
-                stored[each] = Manifest.read(data, digest=each)
-                wanted += [entry["digest"] for entry in candidates(stored[each].document, self._platform)]
+        pending = [digest]
+        for manifest_digest in pending:
+            data = await ignoring(self._client.read_content(manifest_digest), grpc.StatusCode.NOT_FOUND)
+            if data is not None and manifest_digest not in stored:
+                stored[manifest_digest] = Manifest.read(data, digest=manifest_digest)
+                pending += [entry["digest"] for entry in candidates(stored[manifest_digest].document, self._platform)]
         manifest = select(stored[digest], self._platform, stored.get)[-1].document
         config_digest = manifest["config"]["digest"]
         image = describe(
@@ -185,14 +185,19 @@ class Images:
         return image
 
     async def get(self, name: str, user: ImageUser = NO_POD) -> Image | None:
-        """The image that a pod may use without a pull. See Runtime.image."""
+        """Return the image that a pod may use without a pull. See Runtime.image."""
         ref = _parse(name)
-        own = reference.in_namespace(ref, user.namespace)
-        image = self._known.get(str(own)) if own is not None else None
+        namespaced = reference.in_namespace(ref, user.namespace)
+        image = self._known.get(str(namespaced)) if namespaced is not None else None
         if image is not None and image.repo_digest == user.last_run:
             return image
         # The copy may be left from a deleted namespace of the same name.
-        if image is not None and own is not None and self._cluster is not None and not await self._cluster.lacks(own):
+        if (
+            image is not None
+            and namespaced is not None
+            and self._cluster is not None
+            and not await self._cluster.lacks(namespaced)
+        ):
             return image
         image = self._known.get(str(ref))
         return image if image is not None and access.is_granted(image, user) else None
@@ -202,9 +207,9 @@ class Images:
         ref = _parse(name)
         if self._cluster is None or ref.digest:
             return False
-        own = reference.in_namespace(ref, user.namespace)
-        if own is not None and (newest := await self._cluster.newest(own)) is not None:
-            known = self._known.get(str(own))
+        namespaced = reference.in_namespace(ref, user.namespace)
+        if namespaced is not None and (newest := await self._cluster.newest(namespaced)) is not None:
+            known = self._known.get(str(namespaced))
             return known is None or known.digest != newest.digest
         known = self._known.get(str(ref))
         if known is None:
@@ -247,10 +252,10 @@ class Images:
     def _pull_ended(self, request: _Request, task: asyncio.Task[Image]) -> None:
         self._pulling.pop(request, None)
         if not task.cancelled():
-            task.exception()  # seen, also when every caller has gone
+            task.exception()  # mark it as retrieved, in case every caller was cancelled
 
     async def close(self) -> None:
-        """Give up pulls that are under way."""
+        """Cancel the pulls in progress."""
         tasks = list(self._pulling.values())
         for task in tasks:
             task.cancel()
@@ -259,18 +264,18 @@ class Images:
             self._cluster.close()
 
     async def _pull(self, request: _Request) -> Image:
-        doing = f'failed to pull image "{request.reference}"'
+        context = f'failed to pull image "{request.reference}"'
         try:
             return await self._from_best_source(request)
         except RegistryError as error:
             if error.cause is Cause.CLUSTER:
-                raise ClusterRegistryUnavailable(f"{doing}: {error}") from error
-            raise RuntimeFailure(ERR_IMAGE_PULL, f"{doing}: {error}{self._hint(request.reference, error)}") from error
+                raise ClusterRegistryUnavailable(f"{context}: {error}") from error
+            raise RuntimeFailure(ERR_IMAGE_PULL, f"{context}: {error}{self._hint(request.reference, error)}") from error
         except grpc.aio.AioRpcError as error:
-            raise failure(error, ERR_IMAGE_PULL, doing) from error
+            raise failure(error, ERR_IMAGE_PULL, context) from error
         except MALFORMED as error:
             raise RuntimeFailure(
-                ERR_IMAGE_PULL, f"{doing}: its manifest or configuration is malformed: {error!r}"
+                ERR_IMAGE_PULL, f"{context}: its manifest or configuration is malformed: {error!r}"
             ) from error
 
     def _hint(self, ref: Reference, error: RegistryError) -> str:
@@ -285,14 +290,14 @@ class Images:
     async def _from_best_source(self, request: _Request) -> Image:
         ref = request.reference
         for name in filter(None, (reference.in_namespace(ref, request.user.namespace), ref)):
-            own = await self._cluster.find(name) if self._cluster is not None else None
-            if own is None:
+            cluster_source = await self._cluster.find(name) if self._cluster is not None else None
+            if cluster_source is None:
                 continue
-            with own:
-                if name == ref and own.top is not None and own.top.is_stand_in and not ref.digest:
-                    return await self._real_or_stand_in(request, own)
+            with cluster_source:
+                if name == ref and cluster_source.top is not None and cluster_source.top.is_stand_in and not ref.digest:
+                    return await self._real_or_stand_in(request, cluster_source)
                 try:
-                    return await self._store(name, own, Origin.CLUSTER, request.user)
+                    return await self._store(name, cluster_source, Origin.CLUSTER, request.user)
                 except RegistryError as error:
                     # The cluster may hold only some platforms of an index. A digest means the same index everywhere.
                     if error.cause is not Cause.PLATFORM or not ref.digest or request.cluster_only:
@@ -346,7 +351,7 @@ class Images:
             raise
 
     def _private_parts(self, user: ImageUser) -> set[str]:
-        """The blobs and snapshots that belong only to images which a pod may not use."""
+        """Return the blobs and snapshots that belong only to images which a pod may not use."""
         private: set[str] = set()
         usable: set[str] = set()
         for image in (*self._known.values(), *self._replaced):
@@ -374,13 +379,13 @@ class Images:
         if known is not None and known.digest != image.digest:
             self._replaced.append(known)
         self._known[name], self._origins[name] = image, origin
-        took = self._clock.monotonic() - began
-        metrics.PULL_SECONDS.observe(took)
-        log.info("image pulled %s", fields(name=name, digest=image.digest, seconds=f"{took:.3f}"))
+        elapsed_s = self._clock.monotonic() - began
+        metrics.PULL_SECONDS.observe(elapsed_s)
+        log.info("image pulled %s", fields(name=name, digest=image.digest, seconds=f"{elapsed_s:.3f}"))
         built_for = Platform.of(config)
         if built_for.architecture and built_for not in self._platform.runs():
-            shown = namespaces.unqualified(ref).familiar
+            display_name = namespaces.unqualified(ref).familiar
             return replace(
-                image, warning=f'Image "{shown}" was built for {built_for}, but this node is {self._platform}'
+                image, warning=f'Image "{display_name}" was built for {built_for}, but this node is {self._platform}'
             )
         return image

@@ -12,28 +12,28 @@ from typing import Any
 
 from node.runtime.interface import Device
 
-# What a container has of its own, and trees of other containers' devices (as containerd leaves them out).
-_OWN = frozenset(("console", "fd", "mqueue", "ptmx", "pts", "shm", ".lxc", ".lxd-mounts", ".udev"))
+# Devices that each container has privately, and other containers' device trees. containerd excludes the same.
+_EXCLUDED = frozenset(("console", "fd", "mqueue", "ptmx", "pts", "shm", ".lxc", ".lxd-mounts", ".udev"))
 
 
 def host_devices(root: str = "/dev") -> list[dict[str, Any]]:
-    """Every device below a directory, in the OCI spec's form. One that is gone a moment later is left out."""
-    found = []
+    """List all devices below a directory, in the OCI spec's form. Devices that vanish meanwhile are skipped."""
+    devices = []
     with suppress(OSError), os.scandir(root) as entries:
         for entry in entries:
-            if entry.name in _OWN:
+            if entry.name in _EXCLUDED:
                 continue
             with suppress(OSError):
                 status = entry.stat(follow_symlinks=False)
                 if stat.S_ISDIR(status.st_mode):
-                    found += host_devices(entry.path)
+                    devices += host_devices(entry.path)
                 elif stat.S_ISCHR(status.st_mode) or stat.S_ISBLK(status.st_mode):
-                    found.append(_device(entry.path, status))
-    return sorted(found, key=lambda device: str(device["path"]))
+                    devices.append(_device(entry.path, status))
+    return sorted(devices, key=lambda device: str(device["path"]))
 
 
 def named_devices(devices: Iterable[Device]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    """The devices in the OCI spec's form, and the cgroup rules that give access to them. Raises OSError."""
+    """Return the devices in the OCI spec's form, and the cgroup rules that give access to them. Raises OSError."""
     entries, rules = [], []
     for device in devices:
         access = device.permissions or ("rm" if device.read_only else "rwm")
@@ -44,7 +44,9 @@ def named_devices(devices: Iterable[Device]) -> tuple[list[dict[str, Any]], list
 
 
 def _files(device: Device) -> list[tuple[str, str]]:
-    """The paths on the host and in the container. A directory, such as /dev/snd, stands for all devices below it."""
+    """Return the paths on the host and in the container. A directory, such as /dev/snd, stands for all devices below
+    it.
+    """
     if not Path(device.source).is_dir():
         return [(device.source, device.destination)]
     paths = [Path(entry["path"]) for entry in host_devices(device.source)]
@@ -54,7 +56,7 @@ def _files(device: Device) -> list[tuple[str, str]]:
 
 
 def describe(source: str, destination: str) -> dict[str, Any]:
-    """A device of the host under its path in a container, in the OCI spec's form. Raises OSError."""
+    """Return a device of the host under its path in a container, in the OCI spec's form. Raises OSError."""
     status = Path(source).stat()
     if not (stat.S_ISCHR(status.st_mode) or stat.S_ISBLK(status.st_mode)):
         raise OSError(errno.ENODEV, "Not a device node", source)
@@ -62,7 +64,7 @@ def describe(source: str, destination: str) -> dict[str, Any]:
 
 
 def access_rule(device: dict[str, Any], access: str) -> dict[str, Any]:
-    """The cgroup rule that allows `access`, such as "rw", to a device in the OCI spec's form."""
+    """Return the cgroup rule that allows `access`, such as "rw", to a device in the OCI spec's form."""
     return {"allow": True, **{key: device[key] for key in ("type", "major", "minor")}, "access": access}
 
 

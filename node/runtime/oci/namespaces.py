@@ -53,7 +53,7 @@ class Namespaces:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._ids = threading.Lock()
+        self._id_lock = threading.Lock()
         directory.mkdir(parents=True, exist_ok=True)
 
     async def create(self, spec: SandboxSpec) -> Sandbox:
@@ -70,7 +70,7 @@ class Namespaces:
             else:
                 loop.call_soon_threadsafe(_set_outcome, done, result, None)
 
-        # A thread of its own: what it unshared must never be seen by other work, as a pool's thread would let it.
+        # Use a dedicated thread: a pool's thread would run later work in the new namespaces.
         threading.Thread(target=work, name="namespaces").start()
         return await done
 
@@ -78,13 +78,13 @@ class Namespaces:
         """Runs in a thread that ends afterwards."""
         home = self._directory / spec.pod_uid
         home.mkdir(exist_ok=True)
-        wanted = {
+        private_by_kind = {
             "user": spec.user_namespace,
             "net": not spec.host_network,
             "ipc": not spec.host_ipc,
             "uts": not spec.host_network,
         }
-        own = [kind for kind, is_own in wanted.items() if is_own]
+        own = [kind for kind, is_own in private_by_kind.items() if is_own]
         missing = [kind for kind in own if not _is_mounted(home / kind)]
         host_id = 0
         if spec.user_namespace:
@@ -112,7 +112,7 @@ class Namespaces:
             shm.mkdir(exist_ok=True)
             mount("shm", shm, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, f"mode=1777,size={spec.shm_bytes}")
             os.chown(shm, host_id, host_id)
-        paths = {kind: str(home / kind) if is_own else "" for kind, is_own in wanted.items()}
+        paths = {kind: str(home / kind) if is_own else "" for kind, is_own in private_by_kind.items()}
         return Sandbox(
             spec.pod_uid,
             paths["net"],
@@ -128,13 +128,13 @@ class Namespaces:
         )
 
     def _host_id(self, home: Path) -> int:
-        """What a pod's own root is on the host, kept for as long as its namespaces."""
-        kept = home / "host-id"
-        with self._ids:
-            if not kept.exists():
+        """Return the host uid of a pod's root user. It is allocated once and stored with the namespaces."""
+        id_file = home / "host-id"
+        with self._id_lock:
+            if not id_file.exists():
                 taken = {int(other.read_text()) for other in self._directory.glob("*/host-id")}
-                write_atomically(kept, str(userns.free_host_id(taken)))
-            return int(kept.read_text())
+                write_atomically(id_file, str(userns.free_host_id(taken)))
+            return int(id_file.read_text())
 
     def remove(self, pod_uid: str) -> None:
         """Remove a pod's namespaces, with whatever an agent of another version kept beside them. Raises OSError."""
@@ -146,7 +146,7 @@ class Namespaces:
             home.rmdir()
 
     def list(self) -> list[str]:
-        """The pods that have something here."""
+        """Return the uids of the pods that have a directory here."""
         return sorted(path.name for path in self._directory.iterdir())
 
 
@@ -169,7 +169,7 @@ def _is_mounted(path: Path) -> bool:
 
 
 def _prepare_network() -> None:
-    """In the new network namespace: loopback up; ports below 1024, and ping, for all users, as Docker and containerd 2 do."""
+    """Bring loopback up, and allow all users ping and ports below 1024, as Docker and containerd 2 do."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as handle:
         fcntl.ioctl(handle, SIOCSIFFLAGS, struct.pack("16sh14x", b"lo", IFF_UP))
     for name, value in (("ip_unprivileged_port_start", "0"), ("ping_group_range", "0 2147483647")):

@@ -1,9 +1,9 @@
 """Loads the seccomp profile that a container's `seccompProfile` names.
 
-`Unconfined` is no filter. `Localhost` is a file that the node's administrator wrote, in the OCI's form, below a directory of
-the node. `RuntimeDefault` is containerd's own profile, which depends on the container's capabilities. containerd has it in
-its client: `ctr` writes it into the record of a container that is never run, from where it is read, once for each set of
-capabilities.
+`Unconfined` means no filter. `Localhost` is an OCI profile that an administrator has put in the node's profile
+directory. `RuntimeDefault` is containerd's profile, which depends on the container's capabilities. Only containerd's
+client can generate it, so `ctr` creates a container that is never run, and the profile is read from its record. This
+happens once for each set of capabilities.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ class SeccompProfiles:
         self._directory = directory
         self._entropy = entropy
         self._defaults: dict[frozenset[str], Profile] = {}
-        self._asking = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def get(self, kind: str, file: str, capabilities: Iterable[str]) -> Profile | None:
-        """The filter for a container with these capabilities; None: it has none.
+        """Return the filter for a container with these capabilities; None: it has none.
 
         Raises:
             RuntimeFailure: CreateContainerError: there is no such profile on this node.
@@ -49,20 +49,20 @@ class SeccompProfiles:
             return self._read(file)
         if kind != RUNTIME_DEFAULT:
             return None
-        wanted = frozenset(capabilities)
-        async with self._asking:
-            if wanted not in self._defaults:
-                self._defaults[wanted] = await self._default(wanted)
-            return self._defaults[wanted]
+        key = frozenset(capabilities)
+        async with self._lock:
+            if key not in self._defaults:
+                self._defaults[key] = await self._default(key)
+            return self._defaults[key]
 
     def _read(self, file: str) -> Profile:
         path = self._directory / file
         try:
             return msgspec.json.decode(path.read_bytes(), type=Profile)
         except (OSError, msgspec.MsgspecError) as error:
-            why = error.strerror if isinstance(error, OSError) else error
+            reason = error.strerror if isinstance(error, OSError) else error
             raise RuntimeFailure(
-                CREATE_CONTAINER_ERROR, f'cannot load seccomp profile "localhost/{file}" from {path}: {why}'
+                CREATE_CONTAINER_ERROR, f'cannot load seccomp profile "localhost/{file}" from {path}: {reason}'
             ) from error
 
     async def _default(self, capabilities: frozenset[str]) -> Profile:
@@ -79,9 +79,9 @@ class SeccompProfiles:
             )  # fmt: skip
             output, _ = await process.communicate()
         except OSError as error:
-            raise _unknown(f"cannot run containerd's client {CTR}: {error}") from error
+            raise _default_profile_error(f"cannot run containerd's client {CTR}: {error}") from error
         if process.returncode:
-            raise _unknown(output.decode("utf-8", "replace").strip())
+            raise _default_profile_error(output.decode("utf-8", "replace").strip())
         metadata = (("containerd-namespace", NAMESPACE),)
         request = containers_pb2.GetContainerRequest(id=name)
         try:
@@ -90,19 +90,19 @@ class SeccompProfiles:
                 containers_pb2.DeleteContainerRequest(id=name), metadata=metadata, timeout=CALL_S
             )
         except grpc.aio.AioRpcError as error:
-            raise _unknown(error.details() or error.code().name) from error
+            raise _default_profile_error(error.details() or error.code().name) from error
         profile: Profile = msgspec.json.decode(record.container.spec.value)["linux"]["seccomp"]
         return profile
 
 
 def ctr_defaults() -> frozenset[str]:
-    """The capabilities that `ctr` gives a container by default, which are containerd's defaults."""
-    from node.runtime.oci.spec import DEFAULT_CAPABILITIES  # noqa: PLC0415 - which asks this module for nothing
+    """Return the capabilities that `ctr` gives a container by default, which are containerd's defaults."""
+    from node.runtime.oci.spec import DEFAULT_CAPABILITIES  # noqa: PLC0415
 
     return frozenset(DEFAULT_CAPABILITIES)
 
 
-def _unknown(why: str) -> RuntimeFailure:
+def _default_profile_error(reason: str) -> RuntimeFailure:
     return RuntimeFailure(
-        CREATE_CONTAINER_ERROR, f"cannot get the seccomp profile {RUNTIME_DEFAULT} from containerd: {why}"
+        CREATE_CONTAINER_ERROR, f"cannot get the seccomp profile {RUNTIME_DEFAULT} from containerd: {reason}"
     )

@@ -83,7 +83,7 @@ class HostLimits:
 
 
 def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostLimits:
-    """Look at the process that starts containers, or at this one while that is not known.
+    """Read the limits of containerd's process, or of this process if containerd's pid is unknown.
 
     runc, its child, fails on what this process may not do: granting a capability that it lacks, or an oom_score_adj
     below its own without CAP_SYS_RESOURCE.
@@ -91,11 +91,11 @@ def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostL
     process = Path("/proc") / str(containerd or "self")
     status = (process / "status").read_text(encoding="utf-8")
     bits = next(int(line.split()[1], 16) for line in status.split("\n") if line.startswith("CapEff:"))
-    held = frozenset(name for number, name in enumerate(ALL_CAPABILITIES) if bits & (1 << number))
-    lowest = -1000 if "CAP_SYS_RESOURCE" in held else int((process / "oom_score_adj").read_text())
+    effective = frozenset(name for number, name in enumerate(ALL_CAPABILITIES) if bits & (1 << number))
+    lowest = -1000 if "CAP_SYS_RESOURCE" in effective else int((process / "oom_score_adj").read_text())
     trees = cgroups.Cgroups()
     thermal_paths = tuple(sorted(map(str, CPU_DIRECTORY.glob("cpu[0-9]*/thermal_throttle"))))
-    return HostLimits(cgroup_parent, held, lowest, trees.version, trees.swap, trees.memory, thermal_paths)
+    return HostLimits(cgroup_parent, effective, lowest, trees.version, trees.swap, trees.memory, thermal_paths)
 
 
 def arguments(image: Image, command: tuple[str, ...] | None, args: tuple[str, ...] | None) -> tuple[str, ...]:
@@ -126,7 +126,7 @@ def build(
     apparmor: str = "",
     labels: Labels | None = None,
 ) -> dict[str, Any]:
-    """The OCI runtime spec of a container, ready to be written as JSON.
+    """Return the OCI runtime spec of a container, ready to be written as JSON.
 
     Args:
         spec: the container to run.
@@ -135,8 +135,8 @@ def build(
         host: what this host allows.
         pid_namespace_of: a process whose PID namespace it joins; 0: it has its own.
         seccomp: the filter of its system calls.
-        devices: the host's, for a privileged one, and those that the pod names.
-        allowed: what it may do with the latter.
+        devices: the devices that the pod names and, for a privileged container, all of the host's.
+        allowed: the cgroup access rules for the named devices.
         apparmor: the name of its AppArmor profile; empty: it has none.
         labels: its SELinux labels.
 
@@ -171,7 +171,7 @@ def build(
 
 
 def process(spec: ContainerSpec, user: User, host: HostLimits) -> dict[str, Any]:
-    """The `process` of the spec; exec starts from the same one."""
+    """Return the `process` of the spec; exec starts from the same one."""
     granted = sorted(capabilities(spec.security, host))
     # A user other than root has them in its bounding set only, as execve(2) of a set-user-ID file needs them there.
     effective = granted if user.uid == 0 else []
@@ -199,10 +199,10 @@ def _environment(spec: ContainerSpec, user: User) -> Mapping[str, str]:
 
 
 def capabilities(security: Security, host: HostLimits) -> frozenset[str]:
-    """What a container may have. Raises RuntimeFailure: it names an unknown one."""
+    """Return a container's capabilities. Raises RuntimeFailure if it adds an unknown one."""
     if security.privileged:
         return host.capabilities
-    add, drop = _named(security.add_capabilities), _named(security.drop_capabilities)
+    add, drop = _normalised(security.add_capabilities), _normalised(security.drop_capabilities)
     granted = set() if "CAP_ALL" in drop else set(DEFAULT_CAPABILITIES)
     granted |= set(ALL_CAPABILITIES) if "CAP_ALL" in add else add
     unknown = granted - set(ALL_CAPABILITIES)
@@ -213,7 +213,7 @@ def capabilities(security: Security, host: HostLimits) -> frozenset[str]:
     return frozenset((granted - drop) & host.capabilities)
 
 
-def _named(capabilities: tuple[str, ...]) -> set[str]:
+def _normalised(capabilities: tuple[str, ...]) -> set[str]:
     return {name.upper() if name.upper().startswith("CAP_") else f"CAP_{name.upper()}" for name in capabilities}
 
 
@@ -232,9 +232,9 @@ def _mounts(spec: ContainerSpec) -> list[dict[str, Any]]:
     ]
     if spec.sandbox.shm:
         mounts.append(_mount("/dev/shm", "bind", spec.sandbox.shm, "rbind", "rprivate", "rw"))  # noqa: S108
-    own = [*map(_bind, spec.mounts), *(_mount(path, "tmpfs", "tmpfs", *options) for path, options in spec.tmpfs)]
+    pod_mounts = [*map(_bind, spec.mounts), *(_mount(path, "tmpfs", "tmpfs", *options) for path, options in spec.tmpfs)]
     # Parents before what is mounted below them.
-    return mounts + sorted(own, key=lambda mount: mount["destination"].rstrip("/").count("/"))
+    return mounts + sorted(pod_mounts, key=lambda mount: mount["destination"].rstrip("/").count("/"))
 
 
 def _mount(destination: str, kind: str, source: str, *options: str) -> dict[str, Any]:

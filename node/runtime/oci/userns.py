@@ -1,11 +1,11 @@
-"""User namespaces of pods (hostUsers: false): root in the pod is a user without any rights, and without files, on the host.
+"""User namespaces for pods (hostUsers: false): root in the pod is an unprivileged user on the host.
 
-Each pod has 65,536 users of its own, from a range that systemd's list of users leaves unused (https://systemd.io/UIDS-GIDS).
-What they stand for on the host is kept beside the pod's namespaces.
+Each pod gets 65,536 ids from a range that systemd leaves unused (https://systemd.io/UIDS-GIDS). The range's start is
+stored beside the pod's namespaces.
 
-A user namespace cannot be made by a thread of a process with several. So a process of its own (`unshare`, of util-linux)
-makes it, and with it the other namespaces of the pod, which then belong to it; it ends as soon as they are mounted. Files
-keep their owners: they are shown to the pod by mounts that translate them (`node.host.mounts.mount_idmapped`).
+A multi-threaded process cannot create a user namespace. So util-linux's `unshare` creates it, together with the pod's
+other namespaces, and exits once they are bind-mounted. Files keep their owners: the pod sees them through ID-mapped
+mounts (`node.host.mounts.mount_idmapped`).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ FLAGS = {"user": "--user", "net": "--net", "ipc": "--ipc", "uts": "--uts"}
 
 
 def free_host_id(taken: Collection[int]) -> int:
-    """The first user of a pod's own.
+    """Return the first host id of an unused range.
 
     Raises:
         OSError: all are taken.
@@ -51,19 +51,19 @@ def create(home: Path, kinds: Iterable[str], host_id: int) -> None:
             raise OSError(
                 process.stderr.read().decode("utf-8", "replace").strip() or "unshare failed to create the namespaces"
             )
-        own = Path(f"/proc/{process.pid}")
+        proc = Path(f"/proc/{process.pid}")
         for name in ("uid_map", "gid_map"):
-            (own / name).write_text(f"0 {host_id} {IDS}")
+            (proc / name).write_text(f"0 {host_id} {IDS}")
         for kind in kinds:
             (home / kind).touch()
-            mount(str(own / "ns" / kind), home / kind, flags=MS_BIND)
+            mount(str(proc / "ns" / kind), home / kind, flags=MS_BIND)
         process.stdin.write(b"\n")
 
 
 class IdMappedMounts:
-    """Mounts below `directory` that show a container its files with their owners as its user namespace knows them.
+    """Temporary ID-mapped mounts below `directory`.
 
-    They are only there to be mounted from, once: the container's own mounts go on without them.
+    They are only the sources for the container's own mounts, which keep working after these are removed.
     """
 
     def __init__(self, directory: Path, sandbox: Sandbox) -> None:
@@ -71,55 +71,57 @@ class IdMappedMounts:
         self._sandbox = sandbox
         self._planned: dict[Path, str] = {}
 
-    def _place(self, source: str) -> str:
-        place = self._directory / str(len(self._planned))
-        self._planned[place] = source
-        return str(place)
+    def _plan_mount(self, source: str) -> str:
+        location = self._directory / str(len(self._planned))
+        self._planned[location] = source
+        return str(location)
 
     def plan(self, mounts: Iterable[Mount]) -> tuple[Mount, ...]:
-        """The container's mounts, from where they will lie. Raises OSError."""
-        return tuple(replace(mount, source=self._place(mount.source), flags=_flags(mount.source)) for mount in mounts)
+        """Return the container's mounts with their future ID-mapped sources. Raises OSError."""
+        return tuple(
+            replace(mount, source=self._plan_mount(mount.source), flags=_flags(mount.source)) for mount in mounts
+        )
 
     def mount(self, layers: Iterable[types_pb2.Mount]) -> list[types_pb2.Mount]:
-        """Make what was planned, and the same of a root file system's layers; the top one becomes the pod's. Raises OSError."""
-        found = []
+        """Create the planned mounts and map the rootfs layers. The pod gets to own the writable layer. Raises OSError."""
+        mapped = []
         for layer in layers:
-            source, options = self._place(layer.source) if layer.type == "bind" else layer.source, []
+            source, options = self._plan_mount(layer.source) if layer.type == "bind" else layer.source, []
             for option in layer.options:
                 name, _, value = option.partition("=")
                 if name == "lowerdir":
-                    option = "lowerdir=" + ":".join(self._place(path) for path in value.split(":"))
+                    option = "lowerdir=" + ":".join(self._plan_mount(path) for path in value.split(":"))
                 elif name == "upperdir":
                     os.chown(value, self._sandbox.host_id, self._sandbox.host_id)
                 options.append(option)
-            found.append(types_pb2.Mount(type=layer.type, source=source, target=layer.target, options=options))
+            mapped.append(types_pb2.Mount(type=layer.type, source=source, target=layer.target, options=options))
         self._directory.mkdir()
-        for place, source in self._planned.items():
-            place.mkdir() if Path(source).is_dir() else place.touch()
-            mount_idmapped(source, place, self._sandbox.userns)
-        return found
+        for location, source in self._planned.items():
+            location.mkdir() if Path(source).is_dir() else location.touch()
+            mount_idmapped(source, location, self._sandbox.userns)
+        return mapped
 
     def unmount(self) -> None:
-        """Remove the mounts, and nothing that they show."""
+        """Remove the mounts without deleting their contents."""
         remove_mounts(self._directory)
 
 
 def _flags(source: str) -> tuple[str, ...]:
-    """The mount flags of a file's file system: a remount from within a user namespace must not leave them out."""
-    place = Path(source)
-    while not place.exists():  # a volume of the image, which is still to be made
-        place = place.parent
-    held = os.statvfs(place).f_flag
-    known = {"nosuid": os.ST_NOSUID, "nodev": os.ST_NODEV, "noexec": os.ST_NOEXEC}
-    return tuple(name for name, flag in known.items() if held & flag)
+    """Return the mount flags of a file's file system: a remount from within a user namespace must not leave them out."""
+    location = Path(source)
+    while not location.exists():  # a volume of the image, which is still to be made
+        location = location.parent
+    mount_flags = os.statvfs(location).f_flag
+    flags = {"nosuid": os.ST_NOSUID, "nodev": os.ST_NODEV, "noexec": os.ST_NOEXEC}
+    return tuple(name for name, flag in flags.items() if mount_flags & flag)
 
 
 def remove_mounts(directory: Path) -> None:
     """Remove a directory of mounts. What is still mounted stays, and is never deleted through its mount."""
     with suppress(FileNotFoundError):
-        for place in directory.iterdir():
+        for location in directory.iterdir():
             with suppress(OSError):
-                unmount(place)
-                place.rmdir() if place.is_dir() else place.unlink()
+                unmount(location)
+                location.rmdir() if location.is_dir() else location.unlink()
         with suppress(OSError):
             directory.rmdir()

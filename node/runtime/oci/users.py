@@ -24,44 +24,44 @@ class User:
 
 
 def resolve(image_user: str, security: Security, passwd: str, group: str) -> User:
-    """The user of a container.
+    """Return the user of a container.
 
     Raises:
         RuntimeFailure: CreateContainerConfigError: an unknown name, or root where runAsNonRoot forbids it.
     """
-    wanted, _, wanted_group = image_user.partition(":")
+    user_spec, _, group_spec = image_user.partition(":")
     if security.run_as_user is not None:
-        wanted, wanted_group = str(security.run_as_user), ""
+        user_spec, group_spec = str(security.run_as_user), ""
     if security.run_as_group is not None:
-        wanted_group = str(security.run_as_group)
-    wanted = wanted or "0"
-    entry = next((e for e in _entries(passwd, 6) if wanted in (e[0], e[2])), None)
+        group_spec = str(security.run_as_group)
+    user_spec = user_spec or "0"
+    entry = next((row for row in _entries(passwd, 6) if user_spec in (row[0], row[2])), None)
     if entry is not None:
         uid, gid, name, home = int(entry[2]), int(entry[3]), entry[0], entry[5] or "/"
-    elif wanted.isdigit():
-        uid, gid, name, home = int(wanted), 0, "", "/"
+    elif user_spec.isdigit():
+        uid, gid, name, home = int(user_spec), 0, "", "/"
     else:
-        raise _refused(f"unable to find user {wanted!r}: the image's /etc/passwd has no such entry")
+        raise _refused(f"unable to find user {user_spec!r}: the image's /etc/passwd has no such entry")
     if security.run_as_non_root and uid == 0:
         raise _refused("container has runAsNonRoot and image will run as root")
-    if security.run_as_non_root and security.run_as_user is None and not wanted.isdigit():
+    if security.run_as_non_root and security.run_as_user is None and not user_spec.isdigit():
         raise _refused(
-            f"container has runAsNonRoot and image has non-numeric user ({wanted}), cannot verify user is non-root"
+            f"container has runAsNonRoot and image has non-numeric user ({user_spec}), cannot verify user is non-root"
         )
-    if wanted_group:
-        gid = _group_id(wanted_group, group)
-    listed = {int(e[2]) for e in _entries(group, 3) if name and len(e) > 3 and name in e[3].split(",")}
+    if group_spec:
+        gid = _group_id(group_spec, group)
+    listed = {int(row[2]) for row in _entries(group, 3) if name and len(row) > 3 and name in row[3].split(",")}
     groups = sorted({gid, *(listed if security.image_groups else ()), *security.supplemental_groups})
     return User(uid, gid, tuple(groups), home)
 
 
-def _group_id(wanted: str, group: str) -> int:
-    entry = next((e for e in _entries(group, 3) if e[0] == wanted), None)
+def _group_id(group_spec: str, group: str) -> int:
+    entry = next((row for row in _entries(group, 3) if row[0] == group_spec), None)
     if entry is not None:
         return int(entry[2])
-    if wanted.isdigit():
-        return int(wanted)
-    raise _refused(f"unable to find group {wanted!r}: the image's /etc/group has no such entry")
+    if group_spec.isdigit():
+        return int(group_spec)
+    raise _refused(f"unable to find group {group_spec!r}: the image's /etc/group has no such entry")
 
 
 def _entries(text: str, fields: int) -> Iterator[list[str]]:
@@ -72,5 +72,5 @@ def _entries(text: str, fields: int) -> Iterator[list[str]]:
             yield parts
 
 
-def _refused(why: str) -> RuntimeFailure:
-    return RuntimeFailure(CREATE_CONTAINER_CONFIG_ERROR, why, retryable=False)
+def _refused(message: str) -> RuntimeFailure:
+    return RuntimeFailure(CREATE_CONTAINER_CONFIG_ERROR, message, retryable=False)

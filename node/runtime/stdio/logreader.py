@@ -1,8 +1,7 @@
-"""Reading log files that are being written and rotated.
+"""Reads log files while they are being written and rotated.
 
-Files are read from the oldest on. A reader that follows keeps its file open: when the path leads to another file, the
-one it holds was renamed, so it reads that to its end, then those between, found by their place in the rotation, and
-goes on with the new one. It waits for the log writer's notification and never polls.
+Files are read oldest first. A follower keeps its file open. After a rotation it reads that file to the end, then any
+files rotated in between, then the current one. It waits for the log writer's notification and never polls.
 """
 
 from __future__ import annotations
@@ -30,13 +29,13 @@ def parse(line: bytes) -> LogLine | None:
 
 
 class Joiner:
-    """Makes lines of parts, for each stream on its own; a line has the time of its first part."""
+    """Joins partial lines, separately for each stream. A line has the time of its first part."""
 
     def __init__(self) -> None:
         self._parts: dict[Stream, list[LogLine]] = {}
 
     def feed(self, part: LogLine) -> LogLine | None:
-        """The line that a part completes, if it does. A very long one is returned unfinished."""
+        """Return the line that a part completes, if it does. A very long one is returned unfinished."""
         waiting = self._parts.get(part.stream)
         if waiting is None:
             if part.text.endswith(b"\n"):
@@ -54,7 +53,7 @@ class Joiner:
         return len(self._parts)
 
     def flush(self) -> list[LogLine]:
-        """The unfinished lines at the end of the output."""
+        """Return the unfinished lines at the end of the output."""
         return [self._join(stream) for stream in list(self._parts)]
 
     def _join(self, stream: Stream) -> LogLine:
@@ -64,7 +63,7 @@ class Joiner:
 
 def last_parts(path: Path, count: int, end: int) -> list[LogLine]:
     """Enough parts for the last `count` lines before the offset `end` of the current file; rotated files included."""
-    found: list[LogLine] = []
+    parts: list[LogLine] = []
     # One more for each stream, whose first line here may lack its beginning.
     missing = count + 2
     for number in range(MAX_FILES):
@@ -76,18 +75,18 @@ def last_parts(path: Path, count: int, end: int) -> list[LogLine]:
             part = parse(raw)
             if part is None:
                 continue
-            found.append(part)
+            parts.append(part)
             missing -= part.text.endswith(b"\n")
             if missing == 0:
-                return found[::-1]
-    return found[::-1]
+                return parts[::-1]
+    return parts[::-1]
 
 
 async def read(path: Path, options: LogOptions, writer: LogWriter) -> AsyncIterator[LogLine]:
     """Read a container's log. See Runtime.logs. Raises NotFound: there is no such file and nobody writes it."""
     since = timestamp(options.since) if options.since is not None else ""
 
-    def wanted(line: LogLine) -> bool:
+    def matches(line: LogLine) -> bool:
         return line.time >= since and options.stream in (None, line.stream)
 
     changed = writer.subscribe(str(path)) if options.follow else None
@@ -98,18 +97,18 @@ async def read(path: Path, options: LogOptions, writer: LogWriter) -> AsyncItera
         try:
             if options.tail_lines is not None:
                 for line in follower.skip_to_last(options.tail_lines):
-                    if wanted(line):
+                    if matches(line):
                         yield line
             while True:
                 writing = changed is not None and writer.writing(str(path))
                 if changed is not None:
                     changed.clear()
                 for line in follower.lines():
-                    if wanted(line):
+                    if matches(line):
                         yield line
                 if not writing or changed is None:
                     for line in follower.rest():
-                        if wanted(line):
+                        if matches(line):
                             yield line
                     return
                 await changed.wait()
@@ -121,7 +120,7 @@ async def read(path: Path, options: LogOptions, writer: LogWriter) -> AsyncItera
 
 
 class _Follower:
-    """A place in a sequence of rotated files."""
+    """A read position in a sequence of rotated files."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -140,7 +139,7 @@ class _Follower:
             self._file = None
 
     def skip_to_last(self, count: int) -> list[LogLine]:
-        """The last lines; reading goes on after them."""
+        """Return the last `count` lines, and continue reading after them."""
         self._open(0)
         if self._file is None:
             return []
@@ -152,7 +151,7 @@ class _Follower:
         return lines[-count:] if count > 0 else []
 
     def rest(self) -> list[LogLine]:
-        """An unfinished line at the end."""
+        """Return an unfinished line at the end."""
         return self._joiner.flush()
 
     def lines(self) -> Iterator[LogLine]:
@@ -173,37 +172,37 @@ class _Follower:
                 return
 
     def _next_file(self) -> bool:
-        """At the end of one file: go on with the next younger one, if there is one."""
+        """Switch to the next newer file at the end of the current one. Return whether there may be more to read."""
         assert self._file is not None
-        held = self._file
-        while (number := self._place_of(held)) > 0:
+        current = self._file
+        while (number := self._rotation_of(current)) > 0:
             # Something may have been written between our last read and the rename.
-            if os.fstat(held.fileno()).st_size > held.tell():
+            if os.fstat(current.fileno()).st_size > current.tell():
                 return True
             try:
-                younger = rotated(self._path, number - 1).open("rb")
+                newer = rotated(self._path, number - 1).open("rb")
             except FileNotFoundError:
                 return False  # it is just being made
-            if self._place_of(held) == number:
+            if self._rotation_of(current) == number:
                 self.close()
-                self._file, self._rest = younger, b""
+                self._file, self._rest = newer, b""
                 return True
-            younger.close()  # files were renamed meanwhile: this may not be the next one
+            newer.close()  # files were renamed meanwhile: this may not be the next one
         if number == 0:
             return False
-        # It has been rotated away altogether: the oldest there is comes next.
+        # The file was rotated out and deleted, so continue with the oldest remaining file.
         oldest = max((n for n in range(MAX_FILES) if rotated(self._path, n).exists()), default=-1)
         if oldest < 0:
             return False
         self._open(oldest)
         return True
 
-    def _place_of(self, file: BinaryIO) -> int:
-        """How many rotations old a file is; -1: it is no longer there."""
-        mine = os.fstat(file.fileno()).st_ino
+    def _rotation_of(self, file: BinaryIO) -> int:
+        """Return how many rotations old a file is, or -1 if it was deleted."""
+        inode = os.fstat(file.fileno()).st_ino
         for number in range(MAX_FILES):
             with suppress(FileNotFoundError):
-                if rotated(self._path, number).stat().st_ino == mine:
+                if rotated(self._path, number).stat().st_ino == inode:
                     return number
         return -1
 

@@ -1,20 +1,18 @@
 """Copies containers' output from their pipes to log files, without losing any.
 
-The way of a line
------------------
     container ─pipe─► shim ─FIFO─► this thread ─► <log path> in the form of Kubernetes' CRI logs:
                                                   2026-01-02T03:04:05.678901000Z stdout F text
 
-One thread waits on the FIFOs of all containers. The shim holds each FIFO open in both directions, so when the agent
-ends, output waits in the FIFO (1 MiB) and the next agent reads on where this one stopped: nothing is lost. When there is
-no next one soon, another process reads (`standby`), because a container whose FIFO is full stops at its next write.
+One thread polls the FIFOs of all containers. The shim holds each FIFO open in both directions, so when the agent
+exits, output waits in the FIFO (1 MiB) and the next agent continues reading there. If no agent starts soon, another
+process reads (`standby`), because a container blocks when its FIFO is full.
 
-Nothing is kept back either: what a read ends in the middle of a line is written at once as a part (tag P instead of F),
-and readers join parts. Only a kill between the read and the write just after it can lose what that one read took.
+Nothing is buffered in memory: an incomplete line is written immediately as a part (tag P instead of F), and readers
+join the parts. Only a kill between a read and the following write loses data, and only the data of that read.
 
-A client attached to a container gets a copy of what is read (`Tap`). A tap that is not emptied holds the container's
-output back, as a slow terminal does: nobody buffers without end and nothing is left out. When the container has ended
-nothing is held back any more, because what is left fits into its pipe.
+An attached client gets a copy of the output (`Tap`). A slow client applies backpressure to the container, as a slow
+terminal does, so buffers are bounded and nothing is dropped. Backpressure ends when the container exits, because the
+remaining output fits into its pipe.
 
 A container whose input is for one client (`stdin_once`) is used interactively by the client that started it, as with
 `kubectl run -i`: that client attaches when the container runs already, and must not miss its first output. So the first
@@ -52,7 +50,7 @@ MAX_FILES = 5  # with the current one; kubelet's containerLogMaxFiles
 MAX_PART_BYTES = 16 << 10  # of text in one line of the file, as other writers of this form have it
 PIPE_BYTES = 1 << 20  # what may wait while no agent runs; the kernel's default pipe-max-size
 READ_BYTES = 64 << 10  # at once from one FIFO, then it is the next one's turn
-TAP_BYTES = 1 << 20  # that one attached client may leave untaken before the container waits for it
+TAP_BYTES = 1 << 20  # unread output of one attached client at which the container is blocked
 EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more is not interactive
 
 
@@ -79,11 +77,11 @@ def frame(data: bytes, stream: Stream, time: str) -> bytes:
 
 
 def rotated(path: Path, number: int) -> Path:
-    """The name of the file that is `number` rotations old."""
+    """Return the name of the file that is `number` rotations old."""
     return path if number == 0 else path.with_name(f"{path.name}.{number}")
 
 
-def _private(path: str, flags: int) -> int:
+def _open_private(path: str, flags: int) -> int:
     """A container's output is only for authorized clients, not for every user of the host."""
     return os.open(path, flags, 0o640)
 
@@ -101,7 +99,7 @@ class LogFile:
 
     def _open(self) -> BinaryIO:
         self.path.parent.mkdir(parents=True, exist_ok=True)
-        self._file = open(self.path, "ab", buffering=0, opener=_private)  # noqa: SIM115 - kept
+        self._file = open(self.path, "ab", buffering=0, opener=_open_private)  # noqa: SIM115 - kept
         self._size = self._file.tell()
         return self._file
 
@@ -168,8 +166,8 @@ class _Output:
     waiters: list[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = field(default_factory=list)
     failing: bool = False
     taps: list[Tap] = field(default_factory=list)
-    held: set[int] = field(default_factory=set)  # descriptors that wait until the taps are emptied
-    ending: bool = False  # the container has ended: hold nothing back
+    paused: set[int] = field(default_factory=set)  # descriptors that wait until the taps are emptied
+    ending: bool = False  # the container has exited, so no backpressure applies
     early_output: list[tuple[Stream, bytes]] | None = None  # kept for the first tap; None: it only gets what comes
 
 
@@ -209,9 +207,9 @@ class LogWriter:
         os.close(self._wake)
 
     def open(self, container_id: str, log_path: str, fifos: dict[Stream, Path], *, keep_first: bool = False) -> None:
-        """Begin, or go on, to write a container's output to its file; with `keep_first` the first tap gets it from here on.
+        """Start or resume copying a container's output to its log file. Raises OSError.
 
-        Raises OSError.
+        `keep_first` keeps the early output for the first tap.
         """
         with self._lock:
             if container_id in self._by_id:
@@ -220,9 +218,9 @@ class LogWriter:
             output.early_output = [] if keep_first else None
             self._by_id[container_id] = self._by_path[log_path] = output
             for stream, fifo in fifos.items():
-                # Not waiting for a writer; without one there is no hang-up yet either, until one came and went.
+                # Do not wait for a writer. No hang-up is reported until a writer has opened and closed the FIFO.
                 fd = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-                with contextlib.suppress(OSError):  # a host with a lower limit: what it has must do
+                with contextlib.suppress(OSError):  # the host's limit is lower; keep the default size
                     fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
                 output.open[fd] = stream
                 self._by_fd[fd] = output
@@ -235,7 +233,7 @@ class LogWriter:
             if output is None or output.drained.is_set():
                 return True
             output.ending = True
-            self._release(output)
+            self._resume(output)
             for fd in output.open:
                 _open_and_close_writer(fd)
             event = asyncio.Event()
@@ -259,7 +257,9 @@ class LogWriter:
                 self._forget(output)
 
     def tap(self, container_id: str) -> Tap | None:
-        """A copy of a container's output from now on, or from its beginning if that was kept; None when it has ended."""
+        """Return a copy of a container's output from now on, or from its beginning if that was kept; None when it has
+        ended.
+        """
         with self._lock:
             output = self._by_id.get(container_id)
             if output is None or output.drained.is_set():
@@ -276,23 +276,23 @@ class LogWriter:
         with self._lock:
             if tap in output.taps:
                 output.taps.remove(tap)
-                self._release(output)
+                self._resume(output)
 
     def taken(self, output: _Output, tap: Tap, count: int) -> None:
-        """A tap was emptied by so many bytes."""
+        """Record that a tap's client has consumed `count` bytes."""
         with self._lock:
             tap.backlog -= count
-            self._release(output)
+            self._resume(output)
 
-    def _release(self, output: _Output) -> None:
-        """Read on what was held back, if nothing holds it any more. With the lock held."""
-        if output.held and (output.ending or all(tap.backlog < TAP_BYTES // 2 for tap in output.taps)):
-            for fd in output.held:
+    def _resume(self, output: _Output) -> None:
+        """Resume reading paused FIFOs once the taps have caught up. The caller holds the lock."""
+        if output.paused and (output.ending or all(tap.backlog < TAP_BYTES // 2 for tap in output.taps)):
+            for fd in output.paused:
                 self._epoll.register(fd, select.EPOLLIN)
-            output.held.clear()
+            output.paused.clear()
 
     def subscribe(self, log_path: str) -> asyncio.Event | None:
-        """An event that is set whenever the file grew or ended; None when nobody writes it."""
+        """Return an event that is set whenever the file grew or ended; None when nobody writes it."""
         with self._lock:
             output = self._by_path.get(log_path)
             if output is None or output.drained.is_set():
@@ -308,7 +308,7 @@ class LogWriter:
             self._unsubscribe(output, event)
 
     def writing(self, log_path: str) -> bool:
-        """Whether more may come."""
+        """Whether the log file may still grow."""
         with self._lock:
             output = self._by_path.get(log_path)
             return output is not None and not output.drained.is_set()
@@ -371,11 +371,11 @@ class LogWriter:
             tap.feed((output.open[fd], data))
         if not output.ending and any(tap.backlog > TAP_BYTES for tap in output.taps):
             self._epoll.unregister(fd)
-            output.held.add(fd)
+            output.paused.add(fd)
 
     def _ended(self, output: _Output, fd: int) -> None:
-        if fd in output.held:
-            output.held.discard(fd)
+        if fd in output.paused:
+            output.paused.discard(fd)
         else:
             self._epoll.unregister(fd)
         os.close(fd)
@@ -388,7 +388,7 @@ class LogWriter:
             output.taps.clear()
 
     def _forget(self, output: _Output) -> None:
-        """With the lock held."""
+        """Close a container's FIFOs and wake its waiters. The caller holds the lock."""
         for fd in list(output.open):
             self._ended(output, fd)
         output.drained.set()

@@ -29,48 +29,47 @@ log = logging.getLogger(__name__)
 PAUSE_S: Final = 3.0  # after the agent's end; a container's pipe holds 1 MiB
 POLL_S: Final = 1.0  # between checks of whether it is still needed
 HOLDER_BYTES: Final = 20  # of the lock's file
-AGENT: Final = 0  # in the place of a process id there
+AGENT: Final = 0  # written to the lock file instead of a pid while an agent holds it
 LOG: Final = "log"  # beside a container's pipes: a link to its log file
 
 
 def start(data_dir: Path) -> None:
     """Start a standby process for as long as this one lives. The agent runs even without one."""
-    waiting, _living = os.pipe()  # the second end stays open as long as this process, and nobody else has it
+    read_end, _write_end = os.pipe()  # the second end stays open as long as this process, and nobody else has it
     reader = steersman_servers.command("steer-standby", str(data_dir.absolute()))
     # `setsid --fork`: it is not our child, so we need not reap it.
     argv = ["setsid", "--fork", "sh", "-c", 'read -r _; exec "$@"', "steer-standby", *reader]
     try:
-        subprocess.run(argv, stdin=waiting, cwd="/", check=True)
+        subprocess.run(argv, stdin=read_end, cwd="/", check=True)
     except (OSError, subprocess.SubprocessError) as error:
         log.warning("container output will not be collected while the agent is stopped: %s", error)
-    os.close(waiting)
+    os.close(read_end)
 
 
 def lock(data_dir: Path) -> int:
-    """Hold the data directory for an agent, which alone may act on its pods, as long as this process lives or the
-    descriptor is open.
+    """Lock the data directory for this agent, stopping a standby process. The lock lasts while the descriptor is open.
 
     Raises:
-        BlockingIOError: another agent does.
+        BlockingIOError: another agent holds the lock.
     """
-    held = os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT, 0o644)
+    lock_fd = os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT, 0o644)
     try:
-        fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        standby = int(os.pread(held, HOLDER_BYTES, 0) or AGENT)
+        standby = int(os.pread(lock_fd, HOLDER_BYTES, 0) or AGENT)
         if standby == AGENT:
-            os.close(held)
+            os.close(lock_fd)
             raise
         os.kill(standby, signal.SIGTERM)
-        fcntl.flock(held, fcntl.LOCK_EX)
-    _sign(held, AGENT)
-    return held
+        fcntl.flock(lock_fd, fcntl.LOCK_EX)
+    _write_holder(lock_fd, AGENT)
+    return lock_fd
 
 
-def _sign(held: int, holder: int) -> None:
+def _write_holder(lock_fd: int, holder: int) -> None:
     """Write the standby's pid into the lock file. The length is fixed, so that this works on a full disk."""
     with suppress(OSError):
-        os.pwrite(held, f"{holder:<{HOLDER_BYTES}}".encode(), 0)
+        os.pwrite(lock_fd, f"{holder:<{HOLDER_BYTES}}".encode(), 0)
 
 
 def main() -> None:
@@ -79,17 +78,15 @@ def main() -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     signal.sigtimedwait([signal.SIGTERM], PAUSE_S)
     with suppress(BlockingIOError, FileNotFoundError):  # there is an agent, or the node has left the cluster
-        held = os.open(data_dir / "lock", os.O_RDWR)
-        fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        _sign(held, os.getpid())
+        lock_fd = os.open(data_dir / "lock", os.O_RDWR)
+        fcntl.flock(lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _write_holder(lock_fd, os.getpid())
         _read(data_dir)
 
 
 def _read(data_dir: Path) -> None:
-    """Write containers' output to their log files, if there are any, until asked to stop, or the node has left the
-    cluster and its data is gone.
-    """
-    from node.runtime.stdio.logs import LogWriter  # noqa: PLC0415 - most who stand by never need it
+    """Copy containers' output to their log files until SIGTERM arrives or the node's data directory is removed."""
+    from node.runtime.stdio.logs import LogWriter  # noqa: PLC0415 - most standby processes exit before they need it
     from steersman.clock import SystemClock  # noqa: PLC0415
     from steersman_common import logs  # noqa: PLC0415
 
@@ -105,11 +102,11 @@ def _read(data_dir: Path) -> None:
         with suppress(OSError):  # it ended long ago, or nobody wants its output
             log_path = str((home / LOG).readlink())
             writer.open(home.name, log_path, {s: home / s for s in streams if (home / s).is_fifo()})
-    while _is_wanted(data_dir / "lock") and signal.sigtimedwait([signal.SIGTERM], POLL_S) is None:
+    while _is_needed(data_dir / "lock") and signal.sigtimedwait([signal.SIGTERM], POLL_S) is None:
         pass
     writer.stop()
 
 
-def _is_wanted(lock: Path) -> bool:
+def _is_needed(lock: Path) -> bool:
     """Whether no agent wants to take over: agents of version 0.1 do not ask, but empty the lock's file on each try."""
     return lock.exists() and lock.stat().st_size > 0

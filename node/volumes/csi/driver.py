@@ -20,7 +20,7 @@ CALL_S: Final = 120.0  # the kubelet's: a driver may have to format a disk
 STATS_S: Final = 10.0
 Capability = csi.NodeServiceCapability.RPC
 
-# After these the driver may still be at work (the CSI specification's errors): whatever it was asked for has to be undone.
+# After these errors the operation may still be in progress (see the CSI specification), so it needs cleanup.
 _UNDECIDED: Final = frozenset(
     (
         grpc.StatusCode.CANCELLED,
@@ -33,7 +33,7 @@ _UNDECIDED: Final = frozenset(
 
 
 class DriverError(ConfigError):
-    """A driver refused a call, or gave no answer; worded as clients in Go have it."""
+    """A CSI call failed or timed out. The message has the format of Go's gRPC client."""
 
     def __init__(self, code: grpc.StatusCode, details: str) -> None:
         super().__init__(rpc_error_text(code, details))
@@ -51,9 +51,9 @@ class Driver:
 
     Attributes:
         endpoint: its socket.
-        node_id: what it calls this node; the volume attachments are made for that.
-        topology: where this node is, in its words.
-        max_volumes: how many volumes it can attach here; 0: it does not say.
+        node_id: the driver's ID for this node, to which volumes are attached.
+        topology: the node's topology segments, as the driver reports them.
+        max_volumes: how many volumes it can attach here; 0 means no reported limit.
         patience_s: how long a call may take.
     """
 
@@ -69,12 +69,12 @@ class Driver:
         return capability in self.capabilities
 
     def call(self, method: str, request: Any, timeout: float = 0.0) -> Any:
-        """One call of its Node service. Raises DriverError."""
+        """Call a method of the driver's Node service. Raises DriverError."""
         return call(self.endpoint, csi_pb2_grpc.NodeStub, method, request, timeout or self.patience_s)
 
 
 def call(endpoint: Path, stub: Any, method: str, request: Any, timeout: float) -> Any:
-    """One call over a socket. Raises DriverError."""
+    """Call a gRPC method over a Unix socket. Raises DriverError."""
     with grpc.insecure_channel(f"unix:{endpoint}", options=CHANNEL_OPTIONS) as channel:
         try:
             return getattr(stub(channel), method)(request, timeout=timeout)
@@ -92,24 +92,24 @@ def query_driver(name: str, endpoint: Path) -> Driver:
     probe = call(endpoint, identity, "Probe", csi.ProbeRequest(), STATS_S)
     if probe.HasField("ready") and not probe.ready.value:
         raise ConfigError(f'CSI driver "{name}" is not ready yet')
-    found = call(endpoint, node, "NodeGetCapabilities", csi.NodeGetCapabilitiesRequest(), STATS_S)
-    place = call(endpoint, node, "NodeGetInfo", csi.NodeGetInfoRequest(), CALL_S)
-    if not place.node_id:
+    response = call(endpoint, node, "NodeGetCapabilities", csi.NodeGetCapabilitiesRequest(), STATS_S)
+    node_info = call(endpoint, node, "NodeGetInfo", csi.NodeGetInfoRequest(), CALL_S)
+    if not node_info.node_id:
         raise ConfigError(f'CSI driver "{name}" returned an empty node_id from NodeGetInfo')
     return Driver(
         name,
         endpoint,
-        place.node_id,
-        dict(place.accessible_topology.segments),
-        max(0, place.max_volumes_per_node),
-        frozenset(one.rpc.type for one in found.capabilities),
+        node_info.node_id,
+        dict(node_info.accessible_topology.segments),
+        max(0, node_info.max_volumes_per_node),
+        frozenset(capability.rpc.type for capability in response.capabilities),
     )
 
 
 def with_current_limit(driver: Driver) -> Driver:
-    """The driver, with how many volumes it can attach here by now. Raises DriverError."""
-    place = driver.call("NodeGetInfo", csi.NodeGetInfoRequest(), STATS_S)
-    return replace(driver, max_volumes=max(0, place.max_volumes_per_node))
+    """Return the driver with a refreshed attach limit. Raises DriverError."""
+    node_info = driver.call("NodeGetInfo", csi.NodeGetInfoRequest(), STATS_S)
+    return replace(driver, max_volumes=max(0, node_info.max_volumes_per_node))
 
 
 class Drivers:
@@ -132,20 +132,20 @@ class Drivers:
     def update(self, driver: Driver) -> bool:
         """Update a driver that is still registered; return whether anything changed."""
         with self._lock:
-            for socket, held in self._by_socket.items():
-                if held.endpoint == driver.endpoint and held != driver:
+            for socket, registered in self._by_socket.items():
+                if registered.endpoint == driver.endpoint and registered != driver:
                     self._by_socket[socket] = driver
                     return True
         return False
 
     def all(self) -> list[Driver]:
-        """By name, the newest of each: while a driver is replaced there may be two."""
+        """Return the newest registration of each driver, sorted by name. There may be two during an upgrade."""
         with self._lock:
             newest = {driver.name: driver for driver in self._by_socket.values()}
         return [newest[name] for name in sorted(newest)]
 
     def get(self, name: str) -> Driver:
-        """The driver with this name. Raises ConfigError: it is not registered."""
+        """Return the driver with this name. Raises ConfigError: it is not registered."""
         with suppress(StopIteration):
             return next(driver for driver in self.all() if driver.name == name)
         raise ConfigError(f"driver name {name} not found in the list of registered CSI drivers")

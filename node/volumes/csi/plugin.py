@@ -3,9 +3,9 @@
     (attached by the control plane) ─► NodeStage, once a volume ─► NodePublish, once a pod
     ─► NodeExpand ─► … ─► NodeUnpublish ─► NodeUnstage
 
-Each is noted before it is taken (`records`). One that was refused for good leaves nothing behind; one that was not
-answered is taken again, or undone when its pod ends. The agent makes the directory to stage in and the parent of the
-target, the driver the target. While a driver does not answer, the pods that use the same volume wait, and nobody else.
+Each step is recorded before it is taken (`records`). A step that fails with a final error leaves nothing behind. A step
+without an answer is retried, or undone when its pod ends. The agent creates the staging directory and the target's
+parent, and the driver creates the target. A hanging call blocks only the pods that use the same volume.
 """
 
 from __future__ import annotations
@@ -54,137 +54,137 @@ class AgentAccess:
 
 
 class CSIPlugin(VolumePlugin):
-    """`kubelet`: the directory that drivers know as /var/lib/kubelet."""
+    """Mounts volumes through CSI drivers. `kubelet` is the directory that drivers know as /var/lib/kubelet."""
 
     source = "csi"
 
-    def __init__(self, kubelet: Path, drivers: Drivers, records: Records, around: AgentAccess) -> None:
+    def __init__(self, kubelet: Path, drivers: Drivers, records: Records, agent: AgentAccess) -> None:
         self._kubelet = kubelet
         self._drivers = drivers
         self._records = records
-        self._around = around
+        self._agent = agent
 
     # --- set up ---
 
     def set_up(self, use: VolumeUse) -> Path:
-        wanted = request.wanted(use, self._kubelet)
-        with self._records.turn(wanted.driver, wanted.handle):
-            record = self._records.of(wanted.driver, wanted.handle)
+        publish = request.for_volume(use, self._kubelet)
+        with self._records.turn(publish.driver, publish.handle):
+            record = self._records.of(publish.driver, publish.handle)
             target = record.targets.get(use.pod.uid)
             if target is not None and _has_lost_mount(target):
                 record.staged = "begun" if record.staged else ""
                 target.published, target.ready = "begun", False
             if target is None or not target.ready:
-                self._mount(wanted, record)
+                self._mount(publish, record)
                 target = record.targets[use.pod.uid]
-                target.ready, target.is_mount = True, _is_mount(wanted.target)
+                target.ready, target.is_mount = True, _is_mount(publish.target)
                 self._records.save(record)
-        return wanted.target
+        return publish.target
 
     def needs_remount(self, use: VolumeUse, place: Path) -> bool:  # noqa: ARG002
-        wanted = request.wanted(use, self._kubelet)
-        target = self._records.of(wanted.driver, wanted.handle).targets.get(use.pod.uid)
+        publish = request.for_volume(use, self._kubelet)
+        target = self._records.of(publish.driver, publish.handle).targets.get(use.pod.uid)
         return target is not None and (not target.ready or _has_lost_mount(target))
 
-    def _mount(self, wanted: PublishRequest, record: VolumeRecord) -> None:
-        csi_driver = wanted.use.around.csi_drivers.get(wanted.driver)
-        driver = self._drivers.get(wanted.driver)
-        if why := request.refusal(wanted, csi_driver):
-            raise ConfigError(why)
+    def _mount(self, publish: PublishRequest, record: VolumeRecord) -> None:
+        csi_driver = publish.use.around.csi_drivers.get(publish.driver)
+        driver = self._drivers.get(publish.driver)
+        if reason := request.refusal(publish, csi_driver):
+            raise ConfigError(reason)
         attachment: dict[str, str] = {}
-        if request.is_attached(wanted, csi_driver):
-            attached, attachment = request.publish_context(wanted, self._around.node, wanted.use.around)
+        if request.is_attached(publish, csi_driver):
+            attached, attachment = request.publish_context(publish, self._agent.node, publish.use.around)
             if not attached:
-                raise NotReadyYetError(f'volume "{wanted.name}" is not attached to this node yet')
+                raise NotReadyYetError(f'volume "{publish.name}" is not attached to this node yet')
             if not record.attached:
                 record.attached = True
-                record.targets.setdefault(wanted.use.pod.uid, Target(str(wanted.target)))
+                record.targets.setdefault(publish.use.pod.uid, Target(str(publish.target)))
                 self._records.save(record)
-            self._around.announce(record.in_use)
-            attached, attachment = request.publish_context(wanted, self._around.node, wanted.use.around)
-            if not attached:  # it was being detached just before that was known
-                raise NotReadyYetError(f'volume "{wanted.name}" is being detached from this node')
-        if driver.can(Capability.STAGE_UNSTAGE_VOLUME) and not wanted.is_ephemeral and record.staged != "done":
-            self._stage(wanted, record, driver, attachment)
-        target = record.targets.get(wanted.use.pod.uid)
+            self._agent.announce(record.in_use)
+            attached, attachment = request.publish_context(publish, self._agent.node, publish.use.around)
+            if not attached:  # a detach began before the control plane saw the volume in use
+                raise NotReadyYetError(f'volume "{publish.name}" is being detached from this node')
+        if driver.can(Capability.STAGE_UNSTAGE_VOLUME) and not publish.is_ephemeral and record.staged != "done":
+            self._stage(publish, record, driver, attachment)
+        target = record.targets.get(publish.use.pod.uid)
         if target is None or target.published != "done":
-            self._publish(wanted, record, driver, csi_driver, attachment)
-        if request.gives_group(wanted, csi_driver, driver):
-            give_to_pod(wanted.target, wanted.use.pod)
-        self._expand(wanted, record, driver)
+            self._publish(publish, record, driver, csi_driver, attachment)
+        if request.gives_group(publish, csi_driver, driver):
+            give_to_pod(publish.target, publish.use.pod)
+        self._expand(publish, record, driver)
 
-    def _stage(self, wanted: PublishRequest, record: VolumeRecord, driver: Driver, attachment: dict[str, str]) -> None:
+    def _stage(self, publish: PublishRequest, record: VolumeRecord, driver: Driver, attachment: dict[str, str]) -> None:
         call = csi.NodeStageVolumeRequest(
-            volume_id=wanted.handle,
+            volume_id=publish.handle,
             publish_context=attachment,
-            staging_target_path=str(wanted.staging),
-            volume_capability=request.capability(wanted, driver),
-            secrets=request.secrets(wanted, "nodeStageSecretRef"),
-            volume_context=request.context(wanted, None),
+            staging_target_path=str(publish.staging),
+            volume_capability=request.capability(publish, driver),
+            secrets=request.secrets(publish, "nodeStageSecretRef"),
+            volume_context=request.context(publish, None),
         )
-        wanted.staging.mkdir(parents=True, exist_ok=True, mode=0o750)
+        publish.staging.mkdir(parents=True, exist_ok=True, mode=0o750)
         before, record.staging, record.staged, record.block = (
             record.staged,
-            str(wanted.staging),
+            str(publish.staging),
             "begun",
-            wanted.use.is_block,
+            publish.use.is_block,
         )
-        record.targets.setdefault(wanted.use.pod.uid, Target(str(wanted.target)))
+        record.targets.setdefault(publish.use.pod.uid, Target(str(publish.target)))
         self._records.save(record)
         try:
             driver.call("NodeStageVolume", call)
         except DriverError as error:
             if error.is_final and not before:
                 record.staged = ""
-                self._forget_if_unused(record, wanted.use.pod.uid)
+                self._forget_if_unused(record, publish.use.pod.uid)
             raise
         record.staged = "done"
         self._records.save(record)
 
     def _publish(
         self,
-        wanted: PublishRequest,
+        publish: PublishRequest,
         record: VolumeRecord,
         driver: Driver,
         csi_driver: CSIDriver | None,
         attachment: dict[str, str],
     ) -> None:
-        context, secrets = request.context(wanted, csi_driver), request.secrets(wanted, "nodePublishSecretRef")
-        if csi_driver is not None and csi_driver.spec.token_requests and not wanted.use.is_block:
+        context, secrets = request.context(publish, csi_driver), request.secrets(publish, "nodePublishSecretRef")
+        if csi_driver is not None and csi_driver.spec.token_requests and not publish.use.is_block:
             into = secrets if csi_driver.spec.service_account_token_in_secrets else context
-            into[request.TOKENS] = self._tokens(wanted.use.pod, csi_driver)
+            into[request.TOKENS] = self._tokens(publish.use.pod, csi_driver)
         call = csi.NodePublishVolumeRequest(
-            volume_id=wanted.handle,
+            volume_id=publish.handle,
             publish_context=attachment,
             staging_target_path=record.staging,
-            target_path=str(wanted.target),
-            volume_capability=request.capability(wanted, driver),
-            readonly=wanted.use.read_only,
+            target_path=str(publish.target),
+            volume_capability=request.capability(publish, driver),
+            readonly=publish.use.read_only,
             secrets=secrets,
             volume_context=context,
         )
-        wanted.target.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
-        target = record.targets.setdefault(wanted.use.pod.uid, Target(str(wanted.target)))
+        publish.target.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
+        target = record.targets.setdefault(publish.use.pod.uid, Target(str(publish.target)))
         before, target.published = target.published, target.published or "begun"
         self._records.save(record)
         if before == "begun":
             # An empty directory is left by a failed call or a reboot. The Secrets Store driver would take a recent
             # one for an up-to-date volume, and report success without mounting anything.
             with suppress(OSError):
-                wanted.target.rmdir()
+                publish.target.rmdir()
         try:
             driver.call("NodePublishVolume", call)
         except DriverError as error:
             if error.is_final and not before:
-                self._remove_target(wanted.target, block=wanted.use.is_block)
+                self._remove_target(publish.target, block=publish.use.is_block)
                 target.published = ""
-                self._forget_if_unused(record, wanted.use.pod.uid)
+                self._forget_if_unused(record, publish.use.pod.uid)
             raise
         target.published = "done"
         self._records.save(record)
 
     def _forget_if_unused(self, record: VolumeRecord, uid: str) -> None:
-        """A call was refused for good: if it was the first one, there is nothing to undo."""
+        """Update the record after a final error. If nothing was attached or staged, there is nothing to undo."""
         if not record.staged and not record.attached:
             del record.targets[uid]
         if record.targets:
@@ -193,66 +193,64 @@ class CSIPlugin(VolumePlugin):
             self._records.remove(record)
 
     def _tokens(self, pod: Pod, csi_driver: CSIDriver) -> str:
-        """The tokens that a driver asks for, as Kubernetes hands them over: TokenRequests' statuses by audience."""
-        found: dict[str, Any] = {}
-        for one in csi_driver.spec.token_requests:
-            token, ends = self._around.token(pod, one.audience, one.expiration_seconds or TOKEN_S)
-            found[one.audience] = {"token": token, "expirationTimestamp": ends}
-        return msgspec.json.encode(found).decode()
+        """Return the tokens that a driver asks for, as Kubernetes hands them over: TokenRequests' statuses by audience."""
+        statuses: dict[str, Any] = {}
+        for token_request in csi_driver.spec.token_requests:
+            token, expires = self._agent.token(pod, token_request.audience, token_request.expiration_seconds or TOKEN_S)
+            statuses[token_request.audience] = {"token": token, "expirationTimestamp": expires}
+        return msgspec.json.encode(statuses).decode()
 
     # --- while the pod runs ---
 
     def refresh(self, use: VolumeUse) -> None:
-        """Let a volume grow; a driver that wants it (requiresRepublish) is asked for it again, since its content may
-        have changed.
-        """
-        wanted = request.wanted(use, self._kubelet)
-        csi_driver = use.around.csi_drivers.get(wanted.driver)
-        with self._records.turn(wanted.driver, wanted.handle):
-            record = self._records.get(wanted.driver, wanted.handle)
+        """Expand the volume if necessary. Publish it again if its driver sets requiresRepublish."""
+        publish = request.for_volume(use, self._kubelet)
+        csi_driver = use.around.csi_drivers.get(publish.driver)
+        with self._records.turn(publish.driver, publish.handle):
+            record = self._records.get(publish.driver, publish.handle)
             if record is None or use.pod.uid not in record.targets:
                 return
             if csi_driver is not None and csi_driver.spec.requires_republish:
-                _, attachment = request.publish_context(wanted, self._around.node, use.around)
-                self._publish(wanted, record, self._drivers.get(wanted.driver), csi_driver, attachment)
-            self._expand(wanted, record, None)
+                _, attachment = request.publish_context(publish, self._agent.node, use.around)
+                self._publish(publish, record, self._drivers.get(publish.driver), csi_driver, attachment)
+            self._expand(publish, record, None)
 
-    def _expand(self, wanted: PublishRequest, record: VolumeRecord, driver: Driver | None) -> None:
+    def _expand(self, publish: PublishRequest, record: VolumeRecord, driver: Driver | None) -> None:
         """Expand a resized volume on this node too, and report it."""
-        volume = wanted.use.volume
+        volume = publish.use.volume
         if volume is None:
             return
-        held: dict[str, Any] = volume.spec.get("claimRef") or {}
-        claim = wanted.use.around.claims.get(f"{held.get('namespace')}/{held.get('name')}")
+        claim_ref: dict[str, Any] = volume.spec.get("claimRef") or {}
+        claim = publish.use.around.claims.get(f"{claim_ref.get('namespace')}/{claim_ref.get('name')}")
         size = str(volume.spec.get("capacity", {}).get("storage", "0"))
         if claim is None or not claim.status.grows_on_node:
             return
         if quantity.parse(size) <= quantity.parse(str(claim.status.capacity.get("storage", "0"))):
             return  # the volume has not been received yet, or is already up to date
-        driver = driver or self._drivers.get(wanted.driver)
+        driver = driver or self._drivers.get(publish.driver)
         if driver.can(Capability.EXPAND_VOLUME):
             call = csi.NodeExpandVolumeRequest(
-                volume_id=wanted.handle,
-                volume_path=str(wanted.target),
+                volume_id=publish.handle,
+                volume_path=str(publish.target),
                 capacity_range=csi.CapacityRange(required_bytes=quantity.units(size)),
                 staging_target_path=record.staging,
-                volume_capability=request.capability(wanted, driver),
-                secrets=request.secrets(wanted, "nodeExpandSecretRef"),
+                volume_capability=request.capability(publish, driver),
+                secrets=request.secrets(publish, "nodeExpandSecretRef"),
             )
             driver.call("NodeExpandVolume", call)
-        self._around.grown(claim, size)
+        self._agent.grown(claim, size)
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
-        wanted = request.wanted(use, self._kubelet)
-        driver = self._drivers.get(wanted.driver)
+        publish = request.for_volume(use, self._kubelet)
+        driver = self._drivers.get(publish.driver)
         if not driver.can(Capability.GET_VOLUME_STATS):
             return super().measure(use, place)
-        record = self._records.of(wanted.driver, wanted.handle)
+        record = self._records.of(publish.driver, publish.handle)
         call = csi.NodeGetVolumeStatsRequest(
-            volume_id=wanted.handle, volume_path=str(place), staging_target_path=record.staging
+            volume_id=publish.handle, volume_path=str(place), staging_target_path=record.staging
         )
-        found = driver.call("NodeGetVolumeStats", call, STATS_S)
-        by_unit = {usage.unit: usage for usage in found.usage}
+        stats = driver.call("NodeGetVolumeStats", call, STATS_S)
+        by_unit = {usage.unit: usage for usage in stats.usage}
         size, inodes = (
             by_unit.get(unit, csi.VolumeUsage()) for unit in (csi.VolumeUsage.BYTES, csi.VolumeUsage.INODES)
         )
@@ -278,8 +276,8 @@ class CSIPlugin(VolumePlugin):
             self._records.save(record)
         self._remove_target(Path(target.path), block=record.block)
         if len(record.targets) == 1 and record.staged:
-            gone = csi.NodeUnstageVolumeRequest(volume_id=record.handle, staging_target_path=record.staging)
-            self._drivers.get(record.driver).call("NodeUnstageVolume", gone)
+            unstage = csi.NodeUnstageVolumeRequest(volume_id=record.handle, staging_target_path=record.staging)
+            self._drivers.get(record.driver).call("NodeUnstageVolume", unstage)
         del record.targets[uid]
         if record.targets:
             self._records.save(record)
@@ -302,9 +300,7 @@ def _has_lost_mount(target: Target) -> bool:
 
 
 def remove_empty(place: Path, top: Path) -> None:
-    """Remove a directory that a volume was in, and those below `top` that are empty without it. What is mounted or holds
-    anything stays.
-    """
+    """Remove a volume's mount point and its empty parents below `top`. Mounted or non-empty directories stay."""
     try:
         with suppress(FileNotFoundError):
             place.rmdir() if place.is_dir() else place.unlink()

@@ -38,10 +38,10 @@ _FINER_MODES: Final = {  # of drivers that distinguish one writer from several o
 
 @dataclass(frozen=True, slots=True)
 class PublishRequest:
-    """A volume, and where a pod is to get it.
+    """A CSI volume and its paths for one pod.
 
     Attributes:
-        name: as its directories are called: the PersistentVolume's, or the pod's own name for it.
+        name: the directory name: the PersistentVolume's name, or the pod's name for an inline volume.
     """
 
     use: VolumeUse
@@ -53,12 +53,12 @@ class PublishRequest:
 
     @property
     def is_ephemeral(self) -> bool:
-        """Whether it is the pod's alone, made with it and deleted with it."""
+        """Whether this is an inline volume, which is created and deleted with its pod."""
         return self.use.volume is None
 
 
-def wanted(use: VolumeUse, kubelet: Path) -> PublishRequest:
-    """`kubelet` is the directory that drivers know as /var/lib/kubelet. Raises ConfigError."""
+def for_volume(use: VolumeUse, kubelet: Path) -> PublishRequest:
+    """Build the request for a volume. `kubelet` is what drivers know as /var/lib/kubelet. Raises ConfigError."""
     driver, uid = str(use.source.get("driver", "")), use.pod.uid
     if use.volume is None:
         handle = "csi-" + hashlib.sha256(f"{uid}{use.name}".encode()).hexdigest()
@@ -77,90 +77,95 @@ def wanted(use: VolumeUse, kubelet: Path) -> PublishRequest:
     return PublishRequest(use, driver, handle, name, target, staging)
 
 
-def capability(of: PublishRequest, driver: Driver) -> csi.VolumeCapability:
-    """How the volume is used."""
-    volume = of.use.volume
+def capability(publish: PublishRequest, driver: Driver) -> csi.VolumeCapability:
+    """Build the VolumeCapability: the access mode, and block access or the mount options."""
+    volume = publish.use.volume
     modes = _FINER_MODES if driver.can(Capability.SINGLE_NODE_MULTI_WRITER) else _MODES
-    named = (volume.spec.get("accessModes") or ["ReadWriteOnce"]) if volume is not None else ["ReadWriteOnce"]
-    found = csi.VolumeCapability(access_mode=_Mode(mode=modes.get(named[0], _Mode.UNKNOWN)))
-    if of.use.is_block:
-        found.block.SetInParent()
-        return found
-    found.mount.fs_type = of.use.source.get("fsType") or ""
-    found.mount.mount_flags.extend(of.use.mount_options)
-    group = group_of(of.use.pod)
+    access_modes = (volume.spec.get("accessModes") or ["ReadWriteOnce"]) if volume is not None else ["ReadWriteOnce"]
+    result = csi.VolumeCapability(access_mode=_Mode(mode=modes.get(access_modes[0], _Mode.UNKNOWN)))
+    if publish.use.is_block:
+        result.block.SetInParent()
+        return result
+    result.mount.fs_type = publish.use.source.get("fsType") or ""
+    result.mount.mount_flags.extend(publish.use.mount_options)
+    group = group_of(publish.use.pod)
     if group is not None and driver.can(Capability.VOLUME_MOUNT_GROUP):
-        found.mount.volume_mount_group = str(group)
-    return found
+        result.mount.volume_mount_group = str(group)
+    return result
 
 
-def context(of: PublishRequest, csi_driver: CSIDriver | None) -> dict[str, str]:
-    """What the volume was made with, and the pod, if the driver wants to know it (podInfoOnMount)."""
-    found = {str(key): str(value) for key, value in (of.use.source.get("volumeAttributes") or {}).items()}
+def context(publish: PublishRequest, csi_driver: CSIDriver | None) -> dict[str, str]:
+    """Return the volume context: the volume's attributes, plus pod information if podInfoOnMount is set."""
+    attributes = {str(key): str(value) for key, value in (publish.use.source.get("volumeAttributes") or {}).items()}
     if csi_driver is not None and csi_driver.spec.pod_info_on_mount:
-        pod = of.use.pod
-        found |= {
+        pod = publish.use.pod
+        attributes |= {
             "csi.storage.k8s.io/pod.name": pod.name,
             "csi.storage.k8s.io/pod.namespace": pod.namespace,
             "csi.storage.k8s.io/pod.uid": pod.uid,
             "csi.storage.k8s.io/serviceAccount.name": pod.spec.service_account_name,
-            "csi.storage.k8s.io/ephemeral": "true" if of.is_ephemeral else "false",
+            "csi.storage.k8s.io/ephemeral": "true" if publish.is_ephemeral else "false",
         }
-    return found
+    return attributes
 
 
-def secrets(of: PublishRequest, field: str) -> dict[str, str]:
-    """The Secret that a field of the source names, as nodeStageSecretRef. Raises ConfigError: it is not there."""
-    reference: Mapping[str, Any] = of.use.source.get(field) or {}
+def secrets(publish: PublishRequest, field: str) -> dict[str, str]:
+    """Return the data of the Secret named in a field such as nodeStageSecretRef. Raises ConfigError if it is missing."""
+    reference: Mapping[str, Any] = publish.use.source.get(field) or {}
     name = reference.get("name")
     if not name:
         return {}
-    key = f"{reference.get('namespace') or of.use.pod.namespace}/{name}"
-    held = of.use.around.secrets.get(key)
-    if held is None:
+    key = f"{reference.get('namespace') or publish.use.pod.namespace}/{name}"
+    secret = publish.use.around.secrets.get(key)
+    if secret is None:
         raise ConfigError(f'fetching {field[0].upper()}{field[1:]} {key} failed: secrets "{name}" not found')
-    return {key: base64.b64decode(value).decode("utf-8", "replace") for key, value in held.data.items()}
+    return {key: base64.b64decode(value).decode("utf-8", "replace") for key, value in secret.data.items()}
 
 
-def refusal(of: PublishRequest, csi_driver: CSIDriver | None) -> str:
+def refusal(publish: PublishRequest, csi_driver: CSIDriver | None) -> str:
     """Why a driver does not support this lifecycle mode; "" if it does. Without a CSIDriver it supports only claims."""
-    mode = "Ephemeral" if of.is_ephemeral else "Persistent"
+    mode = "Ephemeral" if publish.is_ephemeral else "Persistent"
     if csi_driver is None:
         return (
             ""
-            if not of.is_ephemeral
-            else f'volume mode "{mode}" not supported by driver {of.driver} (no CSIDriver object)'
+            if not publish.is_ephemeral
+            else f'volume mode "{mode}" not supported by driver {publish.driver} (no CSIDriver object)'
         )
     modes = csi_driver.spec.volume_lifecycle_modes
     return (
         ""
         if mode in modes
-        else f'volume mode "{mode}" not supported by driver {of.driver} (only supports {list(modes)})'
+        else f'volume mode "{mode}" not supported by driver {publish.driver} (only supports {list(modes)})'
     )
 
 
-def is_attached(of: PublishRequest, csi_driver: CSIDriver | None) -> bool:
+def is_attached(publish: PublishRequest, csi_driver: CSIDriver | None) -> bool:
     """Whether the control plane attaches the volume to its node before it is used."""
-    return not of.is_ephemeral and (csi_driver is None or csi_driver.spec.attach_required)
+    return not publish.is_ephemeral and (csi_driver is None or csi_driver.spec.attach_required)
 
 
-def publish_context(of: PublishRequest, node: str, around: Surroundings) -> tuple[bool, dict[str, str]]:
-    """Whether a volume is attached to its node, and what its driver said when it was."""
-    found = around.attachments.get(attachment_name(of.driver, of.handle, node))
-    if found is None or found.deleting or not found.status.attached:
+def publish_context(publish: PublishRequest, node: str, around: Surroundings) -> tuple[bool, dict[str, str]]:
+    """Return whether a volume is attached to the node, and the attachment's metadata."""
+    attachment = around.attachments.get(attachment_name(publish.driver, publish.handle, node))
+    if attachment is None or attachment.deleting or not attachment.status.attached:
         return False, {}
-    return True, dict(found.status.attachment_metadata)
+    return True, dict(attachment.status.attachment_metadata)
 
 
-def gives_group(of: PublishRequest, csi_driver: CSIDriver | None, driver: Driver) -> bool:
-    """Whether the agent lets the pod's group have the files (fsGroupPolicy), because the driver doesn't."""
-    if of.use.is_block or of.use.read_only or group_of(of.use.pod) is None or driver.can(Capability.VOLUME_MOUNT_GROUP):
+def gives_group(publish: PublishRequest, csi_driver: CSIDriver | None, driver: Driver) -> bool:
+    """Whether the agent must apply fsGroup, according to fsGroupPolicy and the driver's capabilities."""
+    if (
+        publish.use.is_block
+        or publish.use.read_only
+        or group_of(publish.use.pod) is None
+        or driver.can(Capability.VOLUME_MOUNT_GROUP)
+    ):
         return False
     policy = csi_driver.spec.fs_group_policy if csi_driver is not None else "ReadWriteOnceWithFSType"
     if policy != "ReadWriteOnceWithFSType":
         return policy == "File"
-    volume = of.use.volume
+    volume = publish.use.volume
     single = volume is None or not {"ReadWriteOnce", "ReadWriteOncePod"}.isdisjoint(
         volume.spec.get("accessModes") or ()
     )
-    return bool(of.use.source.get("fsType")) and single
+    return bool(publish.use.source.get("fsType")) and single
