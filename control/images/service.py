@@ -1,8 +1,8 @@
 """One member's image registry: tags come from the store, and blobs from its own disk or another member.
 
-An image is pushed in three steps: its contents, its manifest, its name. The name is written last, by the leader, once a
-majority of the members have everything that the name stands for. So an image whose push succeeded is still there later,
-even if a member's disk is lost. Contents that no name stands for are removed after an hour.
+An image is pushed in three steps: blobs, manifest, tag. The leader writes the tag last, once a majority of the members
+has all of the image's blobs. A successful push therefore survives the loss of a member's disk. Unreferenced blobs are
+removed after an hour.
 
 An index may come with only some of its platforms, as `docker save` writes it. It is stored unchanged, so that its digest
 stays valid. Its name records which manifests are absent, to tell them from those that a member has yet to copy.
@@ -49,11 +49,8 @@ class ImageRegistry:
     """One member's view of the cluster's image registry.
 
     Args:
-        namespace_uid: the UID of the namespace of a name; empty if there is none.
-        is_leader: whether this member may write names.
-
-    Attributes:
-    contents, names, peers, recent: its parts, for what needs no more than them.
+        namespace_uid: returns a namespace's UID, or "" if it does not exist.
+        is_leader: whether this member may write tags.
     """
 
     def __init__(
@@ -72,10 +69,10 @@ class ImageRegistry:
         self._clock = clock
         self._namespace_uid = namespace_uid
         self._is_leader = is_leader
-        self._read: dict[str, Manifest] = {}
+        self._manifest_cache: dict[str, Manifest] = {}
 
     async def has(self, digest: str) -> bool:
-        """Whether contents are here, if need be after copying them from another member. Raises NoRoomError."""
+        """Whether a blob is available, fetching it from another member if needed. Raises RegistryFullError."""
         return is_digest(digest) and (
             await self.contents.size(digest) is not None or await self.peers.fetch(digest, self.contents)
         )
@@ -99,7 +96,7 @@ class ImageRegistry:
         return False
 
     async def can_use(self, scope: Scope, digest: str) -> bool:
-        """Whether contents exist and belong to a scope. Raises NoRoomError."""
+        """Whether contents exist and belong to a scope. Raises RegistryFullError."""
         return await self.has(digest) and await self.belongs_to(scope, digest)
 
     async def missing(self, images: Iterable[NamedImage]) -> set[str]:
@@ -125,7 +122,7 @@ class ImageRegistry:
     async def put_manifest(self, scope: Scope, data: bytes, media_type: str, digest: str = "") -> str:
         """Store a manifest and return its digest. All of its blobs, or one of its manifests, must have been uploaded.
 
-        Raises ManifestError, MissingContentError, DigestError, NoRoomError.
+        Raises ManifestError, MissingContentError, DigestError, RegistryFullError.
         """
         manifest = manifests.read(data, media_type)
         absent = await self._absent_from(scope, manifest)
@@ -146,7 +143,7 @@ class ImageRegistry:
         return digest
 
     async def name(self, scope: Scope, name: str, tag: str, digest: str, actor: str) -> NamedImage:
-        """Give an image a name; the leader only.
+        """Replicate an image to a majority, then tag it. Only the leader can do this.
 
         Raises MissingContentError, ManifestError, TooFewCopiesError, StoreError.
         """
@@ -155,12 +152,10 @@ class ImageRegistry:
         for part in parts:  # a manifest that was uploaded as a blob has not been checked yet
             if not await self.belongs_to(scope, part, name):
                 raise MissingContentError(part)
-        keepers = 1 + len(await self.peers.copied(sorted(parts)))
+        copies = 1 + len(await self.peers.copied(sorted(parts)))
         members = 1 + len(self.peers.names)
-        if keepers <= members // 2:
-            raise TooFewCopiesError(
-                f"only {keepers} of {members} members could store the image: a majority is required"
-            )
+        if copies <= members // 2:
+            raise TooFewCopiesError(f"only {copies} of {members} members could store the image: a majority is required")
         top = await self._manifest(digest)
         listed = zip(top.manifests, top.platforms, strict=True)
         platforms = tuple(platform for child, platform in listed if platform and child not in absent)
@@ -174,12 +169,12 @@ class ImageRegistry:
         return image
 
     async def _manifest(self, digest: str) -> Manifest:
-        known = self._read.get(digest)
-        if known is None:
-            if len(self._read) >= MANIFEST_CACHE_SIZE:
-                self._read.clear()
-            known = self._read[digest] = (await self.manifest(digest))[0]
-        return known
+        cached = self._manifest_cache.get(digest)
+        if cached is None:
+            if len(self._manifest_cache) >= MANIFEST_CACHE_SIZE:
+                self._manifest_cache.clear()
+            cached = self._manifest_cache[digest] = (await self.manifest(digest))[0]
+        return cached
 
     async def _absent_from(self, scope: Scope, index: Manifest) -> set[str]:
         """The manifests of an index that no member has, or that belong to another scope."""
@@ -188,7 +183,7 @@ class ImageRegistry:
         return {child for child, is_present in zip(children, present, strict=True) if not is_present}
 
     async def _absent_below(self, scope: Scope, digest: str) -> set[str]:
-        """The same, also for the indexes inside an index."""
+        """Like `_absent_from`, but including nested indexes."""
         manifest = await self._manifest(digest)
         absent = await self._absent_from(scope, manifest)
         for child in set(manifest.manifests) - absent:
@@ -196,13 +191,13 @@ class ImageRegistry:
         return absent
 
     async def _parts(self, image: NamedImage) -> set[str]:
-        """Everything that belongs to a named image; nothing if its manifests are lost."""
+        """Return all digests of a tagged image, or an empty set if its manifests are lost."""
         with suppress(MissingContentError, ManifestError, RegistryFullError):
             return await self._closure(image.digest, image.absent)
         return set()
 
     async def _closure(self, digest: str, absent: Collection[str]) -> set[str]:
-        """Everything that belongs to an image. Raises MissingContentError, ManifestError."""
+        """Return a manifest's digest and all that it references. Raises MissingContentError, ManifestError."""
         manifest = await self._manifest(digest)
         parts = {digest, *manifest.blobs}
         for other in manifest.manifests:
@@ -211,7 +206,7 @@ class ImageRegistry:
         return parts
 
     async def copy(self, member: str, digests: Iterable[str]) -> None:
-        """Copy contents from `member` unless they are here already. Raises MissingContentError, NoRoomError."""
+        """Copy contents from `member` unless they are here already. Raises MissingContentError, RegistryFullError."""
         for digest in digests:
             if not is_digest(digest) or (
                 await self.contents.size(digest) is None
@@ -220,19 +215,19 @@ class ImageRegistry:
                 raise MissingContentError(digest)
 
     async def remove(self, images: list[NamedImage], actor: str) -> None:
-        """Forget names, and what only they stood for; the leader only. Raises StoreError."""
+        """Delete tags, and the blobs that only they reference. Only the leader can do this. Raises StoreError."""
         unneeded: set[str] = set()
         for image in images:
             unneeded |= await self._parts(image)
         await self.names.remove(images, actor)
-        if (kept := await self._kept()) is not None:
-            self.recent.discard(unneeded - kept)
-            await self.contents.remove(unneeded - kept)
+        if (referenced := await self._referenced()) is not None:
+            self.recent.discard(unneeded - referenced)
+            await self.contents.remove(unneeded - referenced)
 
     # --- upkeep ---
 
     async def keep(self) -> None:
-        """Until cancelled: copy what this member missed while it was away, and remove what no name stands for."""
+        """Periodically fetch missing blobs and remove unreferenced ones, until cancelled."""
         while True:
             await asyncio.sleep(LOOK_EVERY_S)
             await self.tidy()
@@ -243,23 +238,23 @@ class ImageRegistry:
         if self._is_leader():
             with suppress(StoreError):  # the next round tries again
                 await self.names.remove([*set(self.names.list()) - set(self.images())], COLLECTOR)
-        kept = await self._kept()
-        if kept is None:
+        referenced = await self._referenced()
+        if referenced is None:
             return
-        for digest in kept:
+        for digest in referenced:
             with suppress(RegistryFullError):
                 await self.has(digest)
-        freed = await self.contents.sweep(kept)
+        freed = await self.contents.sweep(referenced)
         if freed:
             log.info("garbage collection removed %d MiB of unreferenced image data", freed >> 20)
 
-    async def _kept(self) -> set[str] | None:
-        """Everything that names stand for; None: that can't be determined now, so nothing may be removed."""
-        kept: set[str] = set()
+    async def _referenced(self) -> set[str] | None:
+        """Return all digests that tags reference. Return None if that is unknown, so that nothing is removed."""
+        referenced: set[str] = set()
         for image in self.names.list():
             try:
-                kept |= await self._closure(image.digest, image.absent)
+                referenced |= await self._closure(image.digest, image.absent)
             except (MissingContentError, ManifestError, RegistryFullError) as error:
                 log.warning("image %s:%s is incomplete: %s", image.name, image.tag, error)
                 return None
-        return kept
+        return referenced

@@ -64,11 +64,11 @@ class LeaderTasks:
     metrics_cache: MetricsCache
     prometheus: Prometheus | None
     backup_schedule: Part
-    prepared_term: int = field(default=0, init=False)  # the last term that began with everything in place
+    prepared_term: int = field(default=0, init=False)  # the last term whose initialization is complete
     _controllers: ControllerManager | None = field(default=None, init=False)
 
     async def run(self) -> None:
-        """What the leader does, until cancelled."""
+        """Initialize the term, then run all leader tasks until cancelled."""
         config = self.config
         await self.members.write(config.name, self.addresses, self.caller.user)
         await bootstrap.ensure(
@@ -120,7 +120,7 @@ class LeaderTasks:
             self.metrics_cache.clear()
 
     async def _keep_tokens(self) -> None:
-        """Take in the first join token and forget those that have expired; nothing else waits for it."""
+        """Register the initial join token, then periodically remove expired tokens and the records of deleted nodes."""
         if self.config.initial_join_token_file is not None:
             await self.tokens.adopt_file(self.config.initial_join_token_file)
         while True:
@@ -129,7 +129,7 @@ class LeaderTasks:
             await asyncio.sleep(FORGET_TOKENS_S)
 
     async def _run_controllers(self) -> None:
-        """Run new controllers and a new scheduler: nodes' silence counts from now."""
+        """Run a fresh set of controllers and a scheduler. Node heartbeat timeouts start from now."""
         root_ca = self.context.root_ca
         pool = parse_pool(self.config.load_balancer_addresses)
         options = (
@@ -157,7 +157,7 @@ class LeaderTasks:
             self._controllers = None
 
     def offers(self) -> Offers | None:
-        """What other schedulers see, while this member leads."""
+        """Return the resource offers for external schedulers, or None if the scheduler is not running."""
         scheduler = self._controllers.scheduler if self._controllers is not None else None
         return scheduler.offers if scheduler is not None else None
 
@@ -165,5 +165,5 @@ class LeaderTasks:
         return self.authority.sign_request(request, usages, dt.timedelta(seconds=seconds))
 
     async def _ask_adapter(self, group: str, versions: Sequence[str], path: str) -> tuple[int, bytes] | None:
-        """What a server beside the cluster measures, for the autoscaler."""
+        """Read metrics for the autoscaler from an aggregated metrics adapter."""
         return await self.aggregation.read(group, versions, path, self.caller)

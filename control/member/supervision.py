@@ -32,6 +32,6 @@ async def supervise(name: str, part: Part) -> None:
             log.info("%s: %s: retrying", name, error)
         except Exception:
             log.exception("%s failed: restarting it", name)
-        if is_cancelled():  # it failed just when it was to end
+        if is_cancelled():  # the part failed while it was being cancelled
             raise asyncio.CancelledError
         await asyncio.sleep(RESTART_PAUSE_S)

@@ -80,11 +80,11 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         return cast(node_pb2.JoinResponse, await unary("Join", context, self._clock, lambda: self._join(request)))
 
     async def _join(self, request: node_pb2.JoinRequest) -> node_pb2.JoinResponse:
-        self._serving()  # elsewhere, or before the cluster is set up, a good token may not be known yet
+        self._serving()  # a follower, or a leader that is still initializing, may not know a valid token yet
         name = request.node_name
         _check_name(name)
         try:
-            # first: a caller without one learns nothing and gets nothing signed
+            # Check the token first, so that an unauthenticated caller learns nothing and gets nothing signed.
             await self._tokens.check(request.token)
             if self._is_connected(name):
                 raise unavailable(

@@ -10,7 +10,7 @@ from control.sessions.documents import Document
 from control.store.interface import Store, StoreError
 from steersman.cache import GATHER_S
 
-RESUME_S = 1.0  # until a store that refuses to be followed is asked again
+RESUME_S = 1.0  # delay before a failed watch is restarted
 
 Sleep = Callable[[float], Awaitable[None]]
 Changed = Callable[[str, str | None], None]  # kind and key; None: perhaps any of the kind
@@ -22,7 +22,7 @@ def key_prefix(kind: type[Document]) -> str:
 
 
 class Follower:
-    """Which objects of a kind change, without looking at any."""
+    """Reports the keys of changed objects of one kind, without decoding the objects."""
 
     def __init__(self, store: Store, kind: type[Document], changed: Changed, sleep: Sleep) -> None:
         self.following = asyncio.Event()  # everything from now on is reported
@@ -33,16 +33,16 @@ class Follower:
 
     async def run(self) -> None:
         """Follow until cancelled."""
-        folder = key_prefix(self._kind)
+        prefix = key_prefix(self._kind)
         while True:
-            changes: Any = self._store.watch(folder, self._store.revision)
+            changes: Any = self._store.watch(prefix, self._store.revision)
             self._changed(self._kind.KIND, None)
             self.following.set()
             try:
                 async for batch in changes:
                     for event in batch.events:
-                        self._changed(self._kind.KIND, event.key.removeprefix(folder))
-                    await self._sleep(GATHER_S)  # they may be many, and few are named by pods
+                        self._changed(self._kind.KIND, event.key.removeprefix(prefix))
+                    await self._sleep(GATHER_S)  # batch the changes: there may be many, and pods reference few
             except StoreError:  # some were missed, or cannot be decrypted
                 await self._sleep(RESUME_S)
             finally:

@@ -1,19 +1,16 @@
 """The time of each node's last heartbeat. It is kept in the leader's memory and never written to the Raft log.
 
-An acknowledged heartbeat renews the node's lease, so it must not be given by a member that no longer leads: the new
-leader would not know of it. Only a leader acknowledges heartbeats, and a member that lost its majority stops leading within
-an election time-out (about a second); a new leader counts a node's silence from the start of its own term at the
-earliest and grants a margin on top of the lease that is longer than that. So whatever the old leader acknowledged last
-is over before the new one calls a node lost.
+An acknowledged heartbeat renews the node's lease, so only the leader acknowledges. A leader that loses its majority
+steps down within an election timeout (about a second). A new leader counts a node's silence from the start of its term
+at the earliest, and adds a longer margin than that to the lease. The old leader's last lease therefore expires before
+the new leader marks the node as lost.
 
-Silence counts only while this member is able to listen. When this member's event loop was stalled for a while, or heard
-from no node at all (its own network, then, rather than all of theirs), every node has a whole lease from the time when
-this member hears again. The same holds for the nodes of a follower that has stopped relaying their heartbeats, but for
-one lease at most, in which they can move to another member. All this can only lengthen what a node is granted.
+Silence counts only while this member can receive heartbeats. If its event loop stalled, or it heard from no node at all,
+the silence of every node starts again when it recovers. The same applies to the nodes of a follower that has stopped
+relaying, but for one lease at most, in which they can move to another member. These rules can only lengthen a lease.
 
-Nothing is ever forgotten here. What was heard in an earlier term is older than the start of the present one, which counts
-instead; and what was heard in this one must outlive a session service that fails and is started again, or nodes that hold a
-good lease would be called lost.
+Entries are never removed. Those from earlier terms are harmless, because the start of the current term is later. Those
+from this term must survive a restart of the session service, or nodes with a valid lease would be marked as lost.
 """
 
 from __future__ import annotations
@@ -47,7 +44,7 @@ class _Relay:
 
 
 class Heartbeats:
-    """Times are monotonic seconds of this member's clock."""
+    """Tracks each node's last heartbeat, in monotonic seconds of this member's clock."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -69,7 +66,7 @@ class Heartbeats:
         return relay is not None and self._clock.monotonic() - relay.heard < DEAF_S
 
     def beat(self, node: str, follower: str = "") -> float:
-        """The node was heard from just now; returns how many seconds it had been silent (0.0 the first time)."""
+        """Record a heartbeat, and return the seconds for which the node was silent (0.0 the first time)."""
         now = self._clock.monotonic()
         if self._latest > -math.inf and now - self._latest > DEAF_S:
             self._listening_since = now
@@ -79,7 +76,7 @@ class Heartbeats:
         return now - before if before is not None else 0.0
 
     def last(self, node_name: str) -> float | None:
-        """When this leader last heard from the node, or began to listen since; None: it never did."""
+        """Return the time from which a node's silence counts, or None if it has never sent a heartbeat."""
         now = self._clock.monotonic()
         if self._tick is not None and now - self._tick > STALL_S:
             log.warning("this member was stalled for %.1f s: restarting the lease of every node", now - self._tick)

@@ -55,14 +55,14 @@ class NodeLease:
 
     async def adapt(self, nodes: int, longest_held_s: Callable[[], float]) -> None:
         """Follow the number of nodes. `longest_held_s` is infinite while some node's lease is unknown."""
-        wanted_s = lease_for(nodes, self._minimum_s)
-        self.granted_s = min(self.granted_s, wanted_s)
-        if wanted_s > self.assumed_s or (wanted_s < self.assumed_s and longest_held_s() <= wanted_s):
+        target_s = lease_for(nodes, self._minimum_s)
+        self.granted_s = min(self.granted_s, target_s)
+        if target_s > self.assumed_s or (target_s < self.assumed_s and longest_held_s() <= target_s):
             try:
-                await self._store.commit([Txn((Put(KEY, str(wanted_s).encode()),), Cause(0, ACTOR))])
+                await self._store.commit([Txn((Put(KEY, str(target_s).encode()),), Cause(0, ACTOR))])
             except StoreError as error:
-                log.warning("cannot change the node lease to %g s, will retry: %s", wanted_s, error)
+                log.warning("cannot change the node lease to %g s, will retry: %s", target_s, error)
                 return
-            log.info("changed the node lease from %g s to %g s for %d nodes", self.assumed_s, wanted_s, nodes)
-            self.assumed_s = wanted_s
-        self.granted_s = wanted_s
+            log.info("changed the node lease from %g s to %g s for %d nodes", self.assumed_s, target_s, nodes)
+            self.assumed_s = target_s
+        self.granted_s = target_s

@@ -70,7 +70,7 @@ class Published:
         self._subscribers.append(changed)
 
     def publish(self, key: str, new: Document | None) -> None:
-        """Put a document in the place of the one with that key; None: there is none any more."""
+        """Replace the document with this key, or remove it if `new` is None."""
         old = self.documents.pop(key, None)
         if new is not None:
             self.documents[key] = new

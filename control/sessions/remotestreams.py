@@ -59,11 +59,11 @@ class RemoteDuplex:
             await call.write(start)
             await call.initial_metadata()  # the member sends it when the agent has dialled
             if call.done():
-                await _refused(call)
+                await _raise_if_failed(call)
         except grpc.aio.AioRpcError as error:
             raise ApiError.from_rpc(error) from None
         except asyncio.InvalidStateError:
-            await _refused(call)
+            await _raise_if_failed(call)
         except BaseException:
             call.cancel()
             raise
@@ -80,7 +80,7 @@ class RemoteDuplex:
         try:
             frame = await self._call.read()
             if frame is grpc.aio.EOF:
-                await _refused(self._call)
+                await _raise_if_failed(self._call)
                 return None
         except grpc.aio.AioRpcError as error:
             raise ApiError.from_rpc(error) from None
@@ -95,7 +95,7 @@ class RemoteDuplex:
 
 
 class RemoteLogs(RemoteDuplex):
-    """The same for a log, which has a call of its own: its chunks, as frames, and at their end `exit`."""
+    """A remote log stream. It converts the chunks of the Logs call to frames, followed by an `exit` frame."""
 
     def __init__(self, call: Any) -> None:
         super().__init__(call)
@@ -108,7 +108,7 @@ class RemoteLogs(RemoteDuplex):
         try:
             await call.initial_metadata()  # the member sends it when the agent has found the log
             if call.done():
-                await _refused(call)
+                await _raise_if_failed(call)
         except grpc.aio.AioRpcError as error:
             raise ApiError.from_rpc(error) from None
         except BaseException:
@@ -132,8 +132,8 @@ class RemoteLogs(RemoteDuplex):
         return Frame(exit=streams_pb2.ExitStatus())
 
 
-async def _refused(call: Any) -> None:
-    """Raise the refusal that a call ended with, if it did."""
+async def _raise_if_failed(call: Any) -> None:
+    """Raise ApiError if the call ended with an error."""
     if await call.code() is not grpc.StatusCode.OK:
         trailing, details = await call.trailing_metadata(), await call.details()
         ended = grpc.aio.AioRpcError(await call.code(), grpc.aio.Metadata(), trailing, details=details)

@@ -106,7 +106,7 @@ Publisher = Callable[[Feeds], Coroutine[Any, Any, None]]
 
 
 class _Term(NamedTuple):
-    """What exists while this member leads."""
+    """The components that exist only while this member leads."""
 
     gateway: Gateway
     coordinator: Coordinator
@@ -153,9 +153,10 @@ class SessionService:
         self._callers = callers or CallerResolver()
         self.issue_token = issue_token
         self.take_samples = take_samples
-        self.admit: Admit | None = None  # None: nobody is asked
+        self.admit: Admit | None = None  # None: streams skip admission
         self.review_access: ReviewAccess | None = None
-        self.count_requests: Callable[[], int] = lambda: 0  # to the API, which bulk transfers give way to
+        # counts API requests, which have priority over bulk transfers
+        self.count_requests: Callable[[], int] = lambda: 0
         self._term: _Term | None = None
         self._gateway = SharedGateway(client, store, entropy)
         self._serves_as_follower = False
@@ -322,7 +323,7 @@ class SessionService:
         return caller.node
 
     def _pod_of(self, node: str, namespace: str, name: str, uid: str) -> PodDocument:
-        """A pod that a node may speak for: its own. Raises ApiError."""
+        """Return a pod if it is bound to this node. Raises ApiError otherwise."""
         pod = self.gateway().feeds.get("Pod", f"{namespace}/{name}")
         if not isinstance(pod, PodDocument) or pod.node_name != node or pod.uid != uid:
             raise ApiError(
@@ -361,9 +362,7 @@ class SessionService:
         self._authorize(caller, verb, "nodes", "", start.node, "volumes")
 
     async def led(self) -> None:
-        """Wait while nobody is known to lead, or this member was elected and does not serve yet; gives up after
-        `ELECTION_S`.
-        """
+        """Wait up to `ELECTION_S` until another member is known to lead, or this member serves as the leader."""
         for _ in range(round(ELECTION_S / POLL_INTERVAL_S)):
             if self.leading or self._cluster.leader_channel() is not None:
                 return

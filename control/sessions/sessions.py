@@ -25,7 +25,7 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 
 NOT_LEADING: Final = "this member is not the leader: connect to the leader to open a session"
-COALESCE_S: Final = 0.002  # between a change and its sending: what one controller round changes travels together
+COALESCE_S: Final = 0.002  # delay before sending, so that the changes of one controller round share a message
 HELLO_TIMEOUT_S = 5.0
 LEADERLESS_SHARE: Final = 0.5  # of the lease: sessions wait so long for a leader, which leaves agents time to move
 
@@ -40,9 +40,9 @@ class Leader(Protocol):
 
 
 async def hello_of(context: Any) -> node_pb2.Hello:
-    """What an agent begins its session with: to be read before the session is refused, too.
+    """Read the agent's Hello. Call this even before refusing a session.
 
-    A call that ends while its client still sends loses its status in gRPC for Python, and with it the leader's name.
+    In gRPC for Python, a call that ends while the client is sending loses its status, and with it the leader's address.
     Raises ApiError.
     """
     try:

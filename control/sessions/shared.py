@@ -1,8 +1,8 @@
 """The state that all nodes share: kept in the order of its changes, and encoded once for all of them.
 
-A session keeps its place in that order. What changed after the place is sent to its node, each object once and in its
-newest state, so a slow node gets no backlog; at the place 0 a node knows nothing yet. Sessions at the same place are
-sent the very same messages.
+Each session has a position (`place`) in that order, where 0 means that its node has nothing yet. It sends each object
+that changed after its position once, in its latest state, so a slow node gets no backlog. Sessions at the same position
+share the same encoded messages.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class SharedState:
     """The objects that every node receives, in the order of their last change.
 
     Args:
-    ranks: of kinds, in whose order new objects are sent to a node.
+        ranks: the order in which kinds are sent to a node.
 
     Attributes:
         end: the place of a session that was sent everything.
@@ -67,11 +67,11 @@ class SharedState:
         self.end = 0
         self._ranks = ranks
         self._entries: dict[Mark, _Entry] = {}  # the latest change is the last
-        self._gone = 0
+        self._deletions = 0
         self._parts: dict[int, Sequence[Part]] = {}  # by the place after which they begin
 
     def note(self, mark: Mark, current: Document | None) -> bool:
-        """An object is as `current` says; None: it is gone. Returns whether that is a change for any node."""
+        """Record an object's current state, or its deletion if None. Return whether nodes need an update."""
         old = self._entries.get(mark)
         known = old is not None and old.essence is not None
         if current is None:
@@ -84,15 +84,15 @@ class SharedState:
                 return False
         if old is not None:
             del self._entries[mark]
-            self._gone -= not known
+            self._deletions -= not known
         self.end += 1
         self._entries[mark] = _Entry(self.end, uid, essence, _event(mark, uid, current, known=known))
-        self._gone += current is None
+        self._deletions += current is None
         self._parts.clear()
         return True
 
     def after(self, place: int) -> Sequence[Part]:
-        """What a session still has to send when it has sent everything up to a place."""
+        """Return the messages with all changes after a position."""
         if place >= self.end:
             return ()
         if place not in self._parts:
@@ -111,14 +111,14 @@ class SharedState:
 
     @property
     def remembers_many_deletions(self) -> bool:
-        return self._gone > MAX_REMEMBERED_DELETIONS
+        return self._deletions > MAX_REMEMBERED_DELETIONS
 
     def forget_deletions(self, place: int) -> None:
         """Forget deletions up to this place, which every session has reached."""
         sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
         for mark in sent:
             del self._entries[mark]
-        self._gone -= len(sent)
+        self._deletions -= len(sent)
 
 
 def _event(mark: Mark, uid: str, current: Document | None, *, known: bool) -> bytes:
@@ -143,10 +143,10 @@ def _parts(events: Iterator[bytes]) -> Iterator[Part]:
         yield Part(b"".join(gathered))
 
 
-def watch_event(document: Document, how: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
+def watch_event(document: Document, event_type: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
     """The event by which a node learns of an object's present state."""
     return pb.WatchEvent(
-        kind=how,
+        kind=event_type,
         object=pb.Object(
             api_version=document.API_VERSION,
             kind=document.KIND,

@@ -40,7 +40,7 @@ async def ask(channel: grpc.aio.Channel, method: str, request: Any) -> Any:
 
 
 class RelayClient:
-    """Stands for the leader's coordinator, as long as one stream lasts."""
+    """A proxy for the leader's coordinator, for the lifetime of one stream."""
 
     def __init__(self, sessions: Sessions, feeds: Feeds) -> None:
         self._sessions = sessions
