@@ -45,7 +45,7 @@ class _Drill(Command):
 
 
 def _interrupt_once(_number: int, _frame: FrameType | None) -> None:
-    """The first signal ends the fault; what undoes it is not interrupted by further ones."""
+    """Interrupt the drill at the first signal, and ignore further signals while the fault is removed."""
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: None)
     raise KeyboardInterrupt

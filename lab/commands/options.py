@@ -15,7 +15,7 @@ DEFAULT = "lab"
 
 
 def _current(context: click.Context, parameter: click.Parameter, name: str) -> str:
-    """The lab that is meant when none is named: the cluster in use, if that is one."""
+    """Return the default lab name, which is the current cluster if that is a lab."""
     from lab import (  # noqa: PLC0415
         cluster,
         contexts,
