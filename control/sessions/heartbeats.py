@@ -5,9 +5,10 @@ steps down within an election timeout (about a second). A new leader counts a no
 at the earliest, and adds a longer margin than that to the lease. The old leader's last lease therefore expires before
 the new leader marks the node as lost.
 
-Silence counts only while this member can receive heartbeats. If its event loop stalled, or it heard from no node at all,
-the silence of every node starts again when it recovers. The same applies to the nodes of a follower that has stopped
-relaying, but for one lease at most, in which they can move to another member. These rules can only lengthen a lease.
+Silence counts only while this member can receive heartbeats. If its event loop stalled, or it heard from no node at all
+(which points to its own network), every node gets a full lease when it recovers. The same applies to the nodes of a
+follower that has stopped relaying, but for one lease at most, in which they can move to another member. These rules can
+only lengthen a lease.
 
 Entries are never removed. Those from earlier terms are harmless, because the start of the current term is later. Those
 from this term must survive a restart of the session service, or nodes with a valid lease would be marked as lost.
