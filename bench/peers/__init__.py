@@ -4,5 +4,5 @@
     host     the closed host that a system runs on    images   the images, and the registry that serves them
     systems  how each system is started and used      rows     the work that is measured
 
-docs/reference/performance.md describes the method.
+bench/README.md describes the method.
 """

@@ -54,7 +54,7 @@ def _obstacle(kind: type[System], row: Row) -> Missing | None:
         return Missing(kind.lacks[row.feature])
     needed = filter(None, (*kind.programs, row.program, "docker-registry", "curl"))
     if absent := [program for program in needed if not shutil.which(program)]:
-        return Missing(f"not installed: {', '.join(absent)}; see docs/reference/performance.md", failed=True)
+        return Missing(f"not installed: {', '.join(absent)}; see bench/README.md", failed=True)
     return None
 
 
