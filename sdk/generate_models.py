@@ -51,7 +51,7 @@ def generate_models(schemas: bytes, out: Path) -> None:
     modules: dict[str, list[str]] = defaultdict(list)
     for full_name in select(definitions):
         modules[locate(full_name)[0]].extend(class_lines(full_name, definitions))
-    index = {}
+    index: dict[str, str] = {}
     for module in (*reversed(modules), *PREFERRED, "_unpublished"):
         text = "\n".join(modules[module]) if module in modules else (out / f"{module}.py").read_text(encoding="utf-8")
         index |= dict.fromkeys(re.findall(r"^class (\w+)\(", text, re.MULTILINE), f"steersman.models.{module}")

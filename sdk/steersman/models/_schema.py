@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator
 from datetime import datetime
-from enum import Enum
+from enum import EnumType
 from importlib import import_module
 from types import NoneType
 from typing import Any, Final, Literal, Union, get_args
@@ -63,8 +63,8 @@ def _schema(spec: Field, hint: Any, parents: tuple[type, ...]) -> dict[str, Any]
         return {"type": "object", **_ANY}
     if base is dict and arguments[0] is str:
         return {"type": "object", "additionalProperties": _schema(spec, arguments[1], parents)}
-    if base is Literal or (isinstance(base, type) and issubclass(base, Enum)):
-        values = list(arguments) if base is Literal else [member.value for member in base]
+    if base is Literal or isinstance(base, EnumType):
+        values = spec.dump(list(base) if isinstance(base, EnumType) else arguments)
         return _SIMPLE[type(values[0])] | {"enum": values}
     raise TypeError(
         f"{spec}: a schema cannot express {hint}; use str, int, float, bool, bytes, datetime, int | str, "

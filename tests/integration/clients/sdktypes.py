@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.manual import ROOT
+from tests.manual import ROOT, blocks
 from tests.sdkexamples import EXAMPLES
 
 # An unused `type: ignore` is an error, so each one asserts that mypy finds the mistake.
@@ -23,11 +23,15 @@ client.wait("pods", "a", lambda pod: pod["status"])
 client.wait(Pod, "a", lambda pod: pod.stat)  # type: ignore[attr-defined]
 client.list(Pod, label="a")  # type: ignore[call-arg]
 client.patch(Pod, "a", {}, format="smart")  # type: ignore[arg-type]
+assert_type(Pod().spec.containers[0].resources.limits, dict[str, str])
+Pod().spec.hostnam = "a"  # type: ignore[attr-defined]
+Pod(specs=None)  # type: ignore[call-arg]
 """
 
 
 def test_the_examples_pass_and_mistakes_are_found(tmp_path):
-    for number, program in enumerate([*EXAMPLES, INFERENCE]):
+    models = [block.text for block in blocks("docs/guides/models.md") if block.rule == "file"]
+    for number, program in enumerate([*EXAMPLES, *models, INFERENCE]):
         (tmp_path / f"example{number}.py").write_text(program)
     command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "."]
     result = subprocess.run(
