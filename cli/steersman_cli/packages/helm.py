@@ -69,7 +69,10 @@ class Helm:
         info, metadata = release["info"], release["chart"]["metadata"]
         labels = dict(label.split("=", 1) for label in flags.get("labels", ()))
         if release["version"] > 1:  # it has inherited labels, which Helm's JSON lacks
-            labels = self.get("metadata", name).get("labels", {}) | labels
+            try:
+                labels = self.get("metadata", name).get("labels", {}) | labels
+            except ChartError as error:
+                print(f"Warning: the {action} succeeded, but its labels cannot be read: {error}", file=sys.stderr)
         summary = {
             "name": release["name"],
             "namespace": release["namespace"],

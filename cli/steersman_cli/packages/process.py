@@ -19,6 +19,7 @@ from typing import Final
 
 from steersman_cli.packages.charts import ChartError
 
+NO_CLUSTER: Final = "current-context: no cluster is configured for steer"  # an empty file would select Helm's defaults
 STOP_SIGNALS: Final = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
 
@@ -76,9 +77,12 @@ class HelmProcess:
     ) -> Iterator[subprocess.Popen[bytes]]:
         # HELM_KUBECONTEXT, HELM_KUBEAPISERVER and the like would select another cluster or user.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("HELM_KUBE")}
-        environment["HELM_NAMESPACE"] = self.namespace
         with ExitStack() as files:
-            environment["KUBECONFIG"] = files.enter_context(_private_file(self.kubeconfig))
+            # Flags survive a wrapper that resets the environment. An unreadable --kubeconfig is also an error, while
+            # with an unreadable $KUBECONFIG, Helm would try localhost:8080 or the cluster that it runs in.
+            kubeconfig = files.enter_context(_private_file(self.kubeconfig or NO_CLUSTER))
+            words = [f"--kubeconfig={kubeconfig}", f"--namespace={self.namespace}", *words]
+            environment |= {"KUBECONFIG": kubeconfig, "HELM_NAMESPACE": self.namespace}  # for plug-ins
             if self.repositories is not None:
                 environment["HELM_REPOSITORY_CONFIG"] = files.enter_context(_private_file(self.repositories))
             if self.indexes:
@@ -106,8 +110,8 @@ class HelmProcess:
 def _private_file(content: str) -> Iterator[str]:
     """Yield a path for child processes. On Linux the file is in memory, so even SIGKILL leaves no credentials behind."""
     if hasattr(os, "memfd_create"):
-        with os.fdopen(os.memfd_create("helm", 0), "wb", buffering=0) as file:
-            path = Path(f"/proc/self/fd/{file.fileno()}")
+        with os.fdopen(os.memfd_create("helm"), "wb", buffering=0) as file:
+            path = Path("/proc/self/fd").resolve() / str(file.fileno())  # with our PID: a plug-in may close its files
             path.chmod(0o600)
             file.write(content.encode())
             yield str(path)

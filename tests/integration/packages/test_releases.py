@@ -90,3 +90,4 @@ def test_other_flags_and_formats_are_helms(client, helm):
     result = helm("list", "-n", "empty", "--max", "3", "-o", "json")
     assert result.json == []
     assert "with --max, the JSON output has Helm's keys" in result.stderr
+    assert 'context "other" does not exist' in helm("list", "--kube-context", "other").stderr
