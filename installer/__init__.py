@@ -3,10 +3,10 @@
 Every step compares the host with the wanted state and changes only what differs, so an interrupted run can be repeated.
 The systemd units are the only record of a host's configuration: later runs read the flags back from them.
 
-    cli.py        `steer cluster init`, `join`, `upgrade` and `uninstall`
+    commands/     `steer cluster init`, `join`, `upgrade`, `uninstall`, `restore` and `recover --apply`
     steps.py      the same steps as JSON requests, for Ansible
     setup.py, upgrade.py, uninstall.py    the order of the steps for each command
-    recovery_cli.py, quorum.py, restore.py, peers.py    `steer cluster recover --apply` and `restore`
+    quorum.py, restore.py, peers.py       recovery after a lost quorum, and restore from a backup
     preflight.py, hostfacts.py            the checks before any change
     system.py, firewall.py                packages, kernel settings, clock and ports
     member.py, agent.py, units.py         the two servers

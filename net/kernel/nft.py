@@ -153,6 +153,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                 "meta l4proto 6 ip daddr . meta l4proto . th dport @strict reject with tcp reset",
             ),
         ),
+        # A flow table would speed up forwarding, but skip the rule that ends connections which a new policy forbids.
         "egress-policies": FixedChain(
             "type filter hook forward priority 1;",
             (
