@@ -334,10 +334,9 @@ def _update_last_applied(document: Document, config: Document) -> None:
     if not annotations.get(LAST_APPLIED):
         return
     metadata = dict(config["metadata"])
-    annotations = {key: value for key, value in (metadata.get("annotations") or {}).items() if key != LAST_APPLIED}
-    metadata["annotations"] = annotations
-    if not annotations:
-        del metadata["annotations"]
+    configured = metadata.pop("annotations", None) or {}
+    if recorded := {key: value for key, value in configured.items() if key != LAST_APPLIED}:
+        metadata["annotations"] = recorded
     text = json.dumps({**config, "metadata": metadata}, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     document["metadata"] = {**document["metadata"], "annotations": {**annotations, LAST_APPLIED: text + "\n"}}
 

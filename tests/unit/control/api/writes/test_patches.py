@@ -384,3 +384,12 @@ async def test_a_required_field_that_is_not_applied_stays_with_its_owner(cluster
     labelled = await cluster.apply({**runtime, "metadata": {"name": "sandboxed", "labels": {"a": "1"}}}, "other")
     assert labelled["handler"] == "runsc"
     assert labelled["metadata"]["labels"] == {"a": "1"}
+
+
+async def test_updating_the_last_applied_annotation_keeps_the_annotations_of_others(cluster: Any) -> None:
+    config = copy.deepcopy(DEPLOYMENT)
+    config["metadata"]["annotations"] = {"kubectl.kubernetes.io/last-applied-configuration": "{}", "owner": "bob"}
+    await cluster.create(config, "another-manager")
+    annotations = (await cluster.apply(DEPLOYMENT, "kubectl"))["metadata"]["annotations"]
+    assert annotations["owner"] == "bob"
+    assert "bob" not in annotations["kubectl.kubernetes.io/last-applied-configuration"]
