@@ -18,6 +18,7 @@ Document = dict[str, Any]
 
 MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that a project created
 MANAGER_NAME: Final = "steer-compose"
+IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))
 VOLUMES: Final = "persistentvolumeclaims"
 REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: how many `start` starts
 
@@ -152,8 +153,35 @@ class Remover:
             self._say(
                 f"the data of bind mounts was kept; `steer -n {self._namespace} delete pvc {' '.join(binds)}` deletes it"
             )
-        if not claims and not (await self._client.list(Pod, self._namespace, limit=1)).items:
+        if claims or (await self._client.list(Pod, self._namespace, limit=1)).items:
+            return
+        try:
+            others = await self._other_objects()
+        except ApiError as error:
+            self._say(f"namespace/{self._namespace} was kept, because its objects cannot be listed: {error.message}")
+            return
+        if others:
+            self._say(f"namespace/{self._namespace} was kept, because it has other objects: {', '.join(others)}")
+        else:
             await self._client.delete("namespaces", self._namespace)
+
+    async def _other_objects(self) -> list[str]:
+        """Return the names of the namespace's objects that neither the project nor a controller created."""
+        names = set()
+        for kind in await self._client.kinds():
+            if (
+                kind.namespaced
+                and not kind.stored_as
+                and kind.kind != "Event"
+                and {"list", "create"} <= set(kind.verbs)
+            ):
+                documents = await self._client.list(
+                    f"{kind.api_version}/{kind.kind}", self._namespace, labels=f"{PROJECT}!={self._project}"
+                )
+                for metadata in (document["metadata"] for document in documents):
+                    if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
+                        names.add(f"{kind.kind.lower()}/{metadata['name']}")
+        return sorted(names - IN_EVERY_NAMESPACE)
 
 
 def claims_of(workloads: Iterable[Document]) -> set[str]:

@@ -1,0 +1,41 @@
+"""`compose down` deletes only what the project created."""
+
+from contextlib import closing
+
+import pytest
+
+from control.simulation.cluster import SimulatedCluster
+from control.simulation.loop import SimulatedLoop
+from steersman.clock import ManualClock
+from steersman_cli.compose._removal import MANAGED_BY, MANAGER_NAME, Remover
+from steersman_cli.compose.convert import convert
+from steersman_cli.compose.project import Project
+
+
+@pytest.mark.parametrize("has_secret", [True, False])
+def test_the_namespace_is_deleted_unless_it_has_objects_of_the_user(has_secret):
+    clock, messages = ManualClock(), []
+    project = Project("p", {"services": {"web": {"image": "x", "restart": "always", "expose": ["80"]}}}, ())
+
+    async def run():
+        cluster = SimulatedCluster(clock=clock)
+        await cluster.start()
+        client = cluster.client
+        metadata = {"name": "p", "labels": {MANAGED_BY: MANAGER_NAME}}
+        await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+        for document in convert(project, local=False).services["web"]:
+            await client.create(document, namespace="p")
+        if has_secret:
+            await client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key", "namespace": "p"}})
+        await cluster.settle()
+        assert await Remover(client, "p", "p", messages.append).down(
+            ["web"], None, volumes=True, whole=True, grace=None
+        )
+        await cluster.settle()
+        namespaces = [namespace["metadata"]["name"] for namespace in await client.list("namespaces")]
+        await cluster.stop()
+        return namespaces
+
+    with closing(SimulatedLoop(clock)) as loop:
+        assert ("p" in loop.run_until_complete(run())) == has_secret
+    assert ("secret/key" in messages[-1]) == has_secret
