@@ -63,8 +63,15 @@ def _pod(request: Request, view: View) -> ApiError | None:
     if request.operation == UPDATE and (
         "deletionTimestamp" in request.subject["metadata"] or not _affects_checks(request.subject, request.old or {})
     ):
-        return None
+        # Kubernetes also enforces the policy when an image changes. Released versions allow that, so it only warns.
+        same_images = _images(request.subject) == _images(request.old or {})
+        return None if same_images else _check_pod(request, view, request.subject, enforce=False)
     return _check_pod(request, view, request.subject, enforce=True)
+
+
+def _images(pod: Mapping[str, Any]) -> list[str]:
+    spec = pod.get("spec", {})
+    return [container.get("image", "") for kind in ("initContainers", "containers") for container in spec.get(kind, ())]
 
 
 def _affects_checks(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:

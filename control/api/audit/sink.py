@@ -18,6 +18,7 @@ import re
 import sys
 import threading
 from collections import deque
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -94,7 +95,7 @@ class AuditLog:
             if events:
                 self._write(events)
             if ending:
-                self._close_file()
+                self._close_file(self._descriptor)
                 return
 
     def _write(self, events: list[dict[str, Any]]) -> None:
@@ -112,7 +113,11 @@ class AuditLog:
             if self._path is not None and limit and self._size + size and self._size + size + len(line) > limit:
                 self._append(lines)
                 lines, size = [], 0
-                self._rotate()
+                try:
+                    self._rotate()
+                except OSError as error:
+                    self._size = 0  # keep the open file, and try again when it has grown by the limit once more
+                    log.warning("cannot rotate the audit log: %s", error)
             lines.append(line)
             size += len(line)
         self._append(lines)
@@ -140,19 +145,18 @@ class AuditLog:
         self._size = os.fstat(descriptor).st_size
         return descriptor
 
-    def _close_file(self) -> None:
+    def _close_file(self, descriptor: int) -> None:
         if self._path is None:
             return
         try:
-            os.fsync(self._descriptor)
+            os.fsync(descriptor)
         except OSError as error:
             log.warning("cannot flush the audit log, so its last events may be lost: %s", error.strerror)
         finally:
-            os.close(self._descriptor)
+            os.close(descriptor)
 
     def _rotate(self) -> None:
         assert self._path is not None
-        self._close_file()
         now = self._clock.now()
         stamp = f"{now:%Y-%m-%dT%H-%M-%S}.{now.microsecond // 1000:03d}"
         backup = self._path.with_name(f"{self._path.stem}-{stamp}{self._path.suffix}")
@@ -160,8 +164,10 @@ class AuditLog:
         while backup.exists():  # twice within a millisecond
             number += 1
             backup = self._path.with_name(f"{self._path.stem}-{stamp}_{number}{self._path.suffix}")
-        self._path.rename(backup)
-        self._descriptor = self._open()
+        with suppress(FileNotFoundError):  # another program, such as logrotate, has moved it
+            self._path.rename(backup)
+        previous, self._descriptor = self._descriptor, self._open()
+        self._close_file(previous)
         self._prune_backups(now)
 
     def _prune_backups(self, now: dt.datetime) -> None:

@@ -159,6 +159,10 @@ class _Fetcher:
             raise ValueError(f"{url!r} is not an https URL")
         async with aiohttp.ClientSession() as session, session.get(url, ssl=self._tls) as response:
             response.raise_for_status()
-            body = await response.content.read(BODY_LIMIT)
+            body = bytearray()
+            async for chunk in response.content.iter_any():
+                body += chunk
+                if len(body) > BODY_LIMIT:
+                    raise ValueError(f"{url} returned more than {BODY_LIMIT} bytes")
         document: dict[str, Any] = msgspec.json.decode(body, type=dict[str, Any])
         return document

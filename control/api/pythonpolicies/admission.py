@@ -43,6 +43,7 @@ class LoadedPythonPolicy:
     ) -> None:
         metadata, spec = document["metadata"], document["spec"]
         self.name: str = metadata["name"]
+        self.uid: str = metadata["uid"]
         self.generation: int = metadata.get("generation", 1)
         self.functions: list[Function] = spec["functions"]
         self.off = _disabled_reason(document)
@@ -113,8 +114,8 @@ class PythonPolicies:
     def _load(self, documents: dict[str, Document]) -> None:
         previous, self._policies = self._policies, {}
         for key, document in sorted(documents.items()):
-            loaded = previous.get(key)
-            if loaded is not None and loaded.generation == document["metadata"].get("generation", 1):
+            loaded, metadata = previous.get(key), document["metadata"]
+            if loaded and (loaded.uid, loaded.generation) == (metadata["uid"], metadata.get("generation", 1)):
                 self._policies[key] = previous.pop(key)
             else:
                 self._policies[key] = LoadedPythonPolicy(document, self._threads, self._notify, self.trusted)

@@ -43,12 +43,12 @@ class PolicyControllers:
     async def run(self) -> None:
         """Keep one task running for each controller function, until cancelled."""
         self._policies.switched_off = self._report
-        running: dict[tuple[str, int, str], asyncio.Task[None]] = {}
+        running: dict[tuple[str, str, int, str], asyncio.Task[None]] = {}
         try:
             while True:
                 changed = self._policies.changed
                 desired = {
-                    (policy.name, policy.generation, function["name"]): (policy, function)
+                    (policy.name, policy.uid, policy.generation, function["name"]): (policy, function)
                     for policy in self._policies.present()
                     for function in policy.of_role("controller")
                 }

@@ -69,3 +69,16 @@ def test_a_file_that_cannot_be_opened_is_reported_at_once(tmp_path):
     (tmp_path / "file").write_text("")
     with pytest.raises(OSError, match="file"):
         AuditLog(str(tmp_path / "file" / "audit.log"), Rotation(), ManualClock())
+
+
+@pytest.mark.parametrize("can_reopen", [True, False])
+def test_no_event_is_lost_when_the_log_was_moved_before_its_rotation(tmp_path, can_reopen):
+    path = tmp_path / "logs" / "audit.log"
+    log = AuditLog(str(path), Rotation(max_megabytes=1), ManualClock())
+    moved = path.parent.rename(tmp_path / "moved") / path.name
+    if not can_reopen:
+        path.parent.write_text("not a directory")
+    for number in range(15):
+        log.put({"n": number, "filler": "x" * 100_000})
+    log.close()
+    assert lines(moved) + (lines(path) if can_reopen else []) == list(range(15))

@@ -6,10 +6,12 @@ import sys
 from contextlib import closing
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from control.api.pythonpolicies import process
+from control.api.pythonpolicies.admission import PythonPolicies
 from control.api.pythonpolicies.controllers import RESYNC_S
 from control.api.pythonpolicies.definition import definition
 from control.simulation.cluster import SimulatedCluster as InProcessCluster
@@ -188,3 +190,11 @@ def test_a_host_without_a_sandbox_refuses_policies(monkeypatch: pytest.MonkeyPat
 
     with closing(SimulatedLoop(clock)) as loop:
         loop.run_until_complete(run())
+
+
+def test_a_member_that_missed_the_deletion_of_a_policy_loads_its_successor() -> None:
+    policies = PythonPolicies(Mock(), Mock())
+    for uid in ("deleted", "created again"):
+        spec = {"source": "", "functions": [{"name": uid}]}
+        policies._load({"key": {"metadata": {"name": "p", "uid": uid, "generation": 1}, "spec": spec}})
+        assert policies._policies["key"].functions == spec["functions"]

@@ -277,3 +277,10 @@ plugins:
     ):
         with pytest.raises(ValueError, match=why):
             read_config(text)
+
+
+def test_a_new_image_for_a_violating_pod_is_warned_about_and_audited() -> None:
+    write = request("Pod", {"spec": {"containers": [{"name": "c", "image": "new"}]}}, UPDATE, {"spec": PLAIN})
+    assert admit(write, View(space(enforce="restricted", audit="restricted"))) is None
+    assert 'would violate PodSecurity "restricted:latest"' in write.warnings[0]
+    assert f"{PREFIX}audit-violations" in write.annotations

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+from unittest.mock import MagicMock
+
+import aiohttp
 import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from control.api.authentication.oidc import REFETCH_S, Oidc, OidcError
+from control.api.authentication.oidc import REFETCH_S, Oidc, OidcError, _Fetcher
 from control.ca.service_account_keys import ServiceAccountKeys
 from control.config import ConfigError, OidcConfig
 from steersman.clock import ManualClock
@@ -122,3 +126,15 @@ def test_flags_that_make_no_sense_are_refused():
     ):
         with pytest.raises(ConfigError):
             OidcConfig(**flags).check()
+
+
+async def test_a_document_that_arrives_in_several_chunks_is_read_whole(monkeypatch):
+    loop = asyncio.get_running_loop()
+    body = aiohttp.StreamReader(MagicMock(), 1 << 16, loop=loop)
+    request = MagicMock()
+    request.__aenter__.return_value = MagicMock(content=body)
+    monkeypatch.setattr(aiohttp.ClientSession, "get", lambda *_, **__: request)
+    body.feed_data(b'{"keys"')
+    loop.call_soon(body.feed_data, b": []}")
+    loop.call_soon(body.feed_eof)
+    assert await _Fetcher("")("https://127.0.0.1/keys") == {"keys": []}
