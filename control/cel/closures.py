@@ -145,6 +145,18 @@ def static_call(overload: Overload, codes: Sequence[Code]) -> Code:
     return lambda frame: _call(overload, frame, [code(frame) for code in codes])
 
 
+def optional_or(overload: Overload, operand: Code, fallback: Code) -> Code:
+    """Call `or` or `orValue`. The fallback is evaluated only if the operand has no value."""
+
+    def run(frame: Frame) -> Any:
+        optional = operand(frame)
+        if not isinstance(optional, Optional):
+            raise EvaluationError("no such overload")
+        return overload.function(optional, None if optional.present else fallback(frame))
+
+    return run
+
+
 def dynamic_call(name: str, overloads: Sequence[Overload], codes: Sequence[Code]) -> Code:
     def run(frame: Frame) -> Any:
         values = [code(frame) for code in codes]

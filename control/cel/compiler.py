@@ -507,6 +507,8 @@ class _Compiler:
         result = candidates[0][1]
         if any(str(other) != str(result) for _, other in candidates):
             result = DYN
+        if name in ("or", "orValue"):
+            return result, closures.optional_or(candidates[0][0], *codes)
         resolved = len(candidates) == 1 and all(_is_known(kind) for kind in arg_types)
         return result, closures.static_call(candidates[0][0], codes) if resolved else closures.dynamic_call(
             name, [overload for overload, _ in candidates], codes

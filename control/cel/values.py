@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import datetime as dt
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, Final
 from urllib.parse import SplitResult
@@ -81,16 +81,13 @@ class Cidr:
     CEL = "cidr"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, order=True)
 class Semver:
     """A semantic version, compared by semver.org's rules: build metadata does not count."""
 
     numbers: tuple[int, int, int]
-    order: tuple[Any, ...] = field(compare=False)  # pre-release sort key; a release sorts last
+    order: tuple[Any, ...]  # pre-release sort key; a release sorts last
     CEL = "semver"
-
-    def __lt__(self, other: Semver) -> bool:
-        return (self.numbers, self.order) < (other.numbers, other.order)
 
 
 _SEMVER: Final = re.compile(

@@ -15,7 +15,7 @@ def _divide(left: int, right: int) -> int:
     if right == 0:
         raise EvaluationError("division by zero")
     quotient = abs(left) // abs(right)
-    return checked_int(quotient if (left < 0) == (right < 0) else -quotient)
+    return quotient if (left < 0) == (right < 0) else -quotient
 
 
 def _modulo(left: int, right: int) -> int:
@@ -49,7 +49,7 @@ for _name, _int, _uint, _double in (
     ("_+_", lambda a, b: checked_int(a + b), lambda a, b: checked_uint(a + b), lambda a, b: a + b),
     ("_-_", lambda a, b: checked_int(a - b), lambda a, b: checked_uint(a - b), lambda a, b: a - b),
     ("_*_", lambda a, b: checked_int(a * b), lambda a, b: checked_uint(a * b), lambda a, b: a * b),
-    ("_/_", _divide, lambda a, b: UInt(_divide(a, b)), _divide_double),
+    ("_/_", lambda a, b: checked_int(_divide(a, b)), lambda a, b: UInt(_divide(a, b)), _divide_double),
 ):
     add(_name, (INT, INT), INT, _int, sized=None)
     add(_name, (UINT, UINT), UINT, _uint, sized=None)

@@ -60,12 +60,16 @@ def _default_job(document: Document) -> None:
     policy = spec.get("podFailurePolicy")
     if not spec.get("podReplacementPolicy"):
         spec["podReplacementPolicy"] = "Failed" if policy is not None else "TerminatingOrFailed"
-    for rule in (policy or {}).get("rules", ()):
+    _default_nested_fields(spec)
+    _inherit_template_labels(document)
+
+
+def _default_nested_fields(spec: Document) -> None:
+    """Set the defaults that a Job's spec also gets inside a CronJob."""
+    for rule in (spec.get("podFailurePolicy") or {}).get("rules", ()):
         for condition in rule.get("onPodConditions", ()):
             condition.setdefault("status", "True")
-    template = spec.setdefault("template", {})
-    default_template(template)
-    _inherit_template_labels(document)
+    default_template(spec.setdefault("template", {}))
 
 
 def _inherit_template_labels(document: Document) -> None:
@@ -478,7 +482,7 @@ def _default_cron_job(document: Document) -> None:
     spec.setdefault("failedJobsHistoryLimit", 1)
     job = spec.setdefault("jobTemplate", {})
     job.setdefault("metadata", {})
-    default_template(job.setdefault("spec", {}).setdefault("template", {}))
+    _default_nested_fields(job.setdefault("spec", {}))
 
 
 def _record_schedule_change(new: Document, old: Document, timestamp: str) -> None:

@@ -247,7 +247,7 @@ VOLUME_ATTACHMENTS = Resource(
         Column("Attacher", description="The driver that attaches the volume"),
         Column("PV", description="The PersistentVolume to attach"),
         Column("Node", description="The node that the volume is attached to"),
-        Column("Attached", "boolean", "Whether the API is available"),
+        Column("Attached", "boolean", "Whether the volume is attached"),
         AGE,
     ),
     row=lambda document, now: [

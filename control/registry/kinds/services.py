@@ -75,8 +75,7 @@ def default(document: dict[str, Any]) -> None:
 def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
     """Keep the addresses and ports that were allocated, where the update leaves them out."""
     spec, old_spec = new["spec"], old["spec"]
-    if spec["type"] not in EXTERNAL_TYPES and old_spec["type"] in EXTERNAL_TYPES:
-        _drop_external_fields(spec, old_spec)
+    _drop_obsolete_fields(spec, old_spec)
     if spec["type"] == "ExternalName":
         if old_spec["type"] != "ExternalName":  # its address is released
             for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
@@ -95,13 +94,8 @@ def prepare_for_update(new: dict[str, Any], old: Mapping[str, Any]) -> None:
             node_port = old_node_ports.get((port.get("port"), port.get("protocol")))
             if node_port and not port.get("nodePort"):
                 port["nodePort"] = node_port
-    if has_health_check(old_spec):
-        port = old_spec.get("healthCheckNodePort")
-        if has_health_check(spec):
-            if port and not spec.get("healthCheckNodePort"):
-                spec["healthCheckNodePort"] = port
-        elif spec.get("healthCheckNodePort") == port:
-            spec.pop("healthCheckNodePort", None)
+    if has_health_check(spec) and old_spec.get("healthCheckNodePort") and not spec.get("healthCheckNodePort"):
+        spec["healthCheckNodePort"] = old_spec["healthCheckNodePort"]
 
 
 def has_health_check(spec: Mapping[str, Any]) -> bool:
@@ -109,15 +103,21 @@ def has_health_check(spec: Mapping[str, Any]) -> bool:
     return spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"
 
 
-def _drop_external_fields(spec: dict[str, Any], old_spec: Mapping[str, Any]) -> None:
-    """Drop the fields that only externally reachable Services have, unless the update sets new values for them."""
-    for name in ("externalTrafficPolicy", "allocateLoadBalancerNodePorts", "healthCheckNodePort", "loadBalancerClass"):
-        if name in spec and spec[name] == old_spec.get(name):
-            del spec[name]
-    old_node_ports = {port.get("nodePort") for port in old_spec.get("ports", ())}
-    for port in spec.get("ports", ()):
-        if port.get("nodePort") in old_node_ports:
-            port.pop("nodePort", None)
+def _drop_obsolete_fields(spec: dict[str, Any], old_spec: Mapping[str, Any]) -> None:
+    """Drop the fields that the updated Service cannot have, unless the update sets new values for them."""
+    for name, applies in (
+        ("externalTrafficPolicy", _is_externally_accessible(spec)),
+        ("allocateLoadBalancerNodePorts", spec["type"] == "LoadBalancer"),
+        ("loadBalancerClass", spec["type"] == "LoadBalancer"),
+        ("healthCheckNodePort", has_health_check(spec)),
+    ):
+        if not applies and spec.get(name) == old_spec.get(name):
+            spec.pop(name, None)
+    if spec["type"] not in EXTERNAL_TYPES and old_spec["type"] in EXTERNAL_TYPES:
+        old_node_ports = {port.get("nodePort") for port in old_spec.get("ports", ())}
+        for port in spec.get("ports", ()):
+            if port.get("nodePort") in old_node_ports:
+                port.pop("nodePort", None)
 
 
 def _is_externally_accessible(spec: Mapping[str, Any]) -> bool:

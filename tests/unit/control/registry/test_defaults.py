@@ -426,3 +426,12 @@ def test_defaulting_twice_changes_nothing(client: Any, manifest: Any) -> None:
     before = yaml.safe_dump(document)
     assert client.resource(manifest).normalize_and_default(document) == []
     assert yaml.safe_dump(document) == before
+
+
+def test_the_failure_policy_of_a_cron_job_has_the_same_default_as_a_job(client, pod) -> None:
+    policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
+    job = {"podFailurePolicy": policy, "template": {"spec": pod["spec"] | {"restartPolicy": "Never"}}}
+    spec = {"schedule": "* * * * *", "jobTemplate": {"spec": job}}
+    stored = client.create({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "a"}, "spec": spec})
+    [rule] = stored["spec"]["jobTemplate"]["spec"]["podFailurePolicy"]["rules"]
+    assert rule["onPodConditions"][0]["status"] == "True"

@@ -354,3 +354,19 @@ def test_what_an_earlier_version_took_may_stay(client: Any, service: Any) -> Non
     with pytest.raises(ApiError) as refused:
         prepare_update(resource, changed, stored, client.context)
     assert [cause.field for cause in refused.value.causes] == ["spec.LoadBalancerSourceRanges[1]"]
+
+
+@pytest.mark.parametrize(
+    ("spec", "change", "traffic_policy"),
+    [
+        ({"type": "LoadBalancer", "loadBalancerClass": "a.example/b"}, {"type": "NodePort"}, "Cluster"),
+        ({"externalIPs": ["192.0.2.1"]}, {"externalIPs": []}, None),
+        ({"type": "NodePort", "externalIPs": ["192.0.2.1"]}, {"type": "ClusterIP"}, "Cluster"),
+    ],
+)
+def test_a_service_drops_only_the_fields_that_no_longer_apply(client, service, spec, change, traffic_policy) -> None:
+    old = client.create({**service, "spec": service["spec"] | spec})
+    new = copy.deepcopy(old)
+    new["spec"] |= change
+    prepare_update(client.resource(service), new, old, client.context)
+    assert new["spec"].get("externalTrafficPolicy") == traffic_policy
