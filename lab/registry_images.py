@@ -18,7 +18,7 @@ from lab.images import BuiltImage, File
 from lab.topology import LAB_REGISTRY, REGISTRY_ADDRESS, REGISTRY_PORT, LabError, Topology
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
 from steersman_common.images.reference import Reference, parse
 
 REGISTRY_START_S = 30.0  # it answers within a fraction of a second unless the machine is busy
@@ -161,10 +161,14 @@ def _push_if_absent(registry: ClusterRegistry, name: Reference, image: BuiltImag
     except ApiError as error:
         if error.reason != "NotFound":
             raise
-    for blob in (image.config, *image.layers):
-        if not registry.has_blob(name, blob.digest):
-            registry.put_blob(name, blob.digest, len(blob.data), (blob.data,))
-    registry.put_manifest(name, image.manifest.media_type, image.manifest.data)
+
+    def upload() -> None:
+        for blob in (image.config, *image.layers):
+            if not registry.has_blob(name, blob.digest):
+                registry.put_blob(name, blob.digest, len(blob.data), (blob.data,))
+        registry.put_manifest(name, image.manifest.media_type, image.manifest.data)
+
+    retry_push(upload, lambda _: None)
     return True
 
 

@@ -13,7 +13,8 @@ from __future__ import annotations
 import io
 import json
 import ssl
-from collections.abc import Iterable, Iterator, Mapping
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
@@ -31,6 +32,7 @@ MANIFESTS: Final = (*manifests.INDEX_TYPES, *manifests.IMAGE_TYPES)
 READ_TIMEOUT_S: Final = 60.0  # long, because a push waits until the members have copied the image
 _MAX_LIST_BYTES: Final = 256 << 20
 _REVIEWS: Final = "apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+_LOST_UPLOAD: Final = ("was not found on any member", "the upload is unknown")
 _REASONS: Final = {401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 413: "RequestEntityTooLarge"}
 
 
@@ -188,6 +190,21 @@ class ClusterRegistry:
             refusals.drain(self._client.request("DELETE", self._repository(image), f"manifests/{image.target}"))
 
 
+class _InterruptedError(ApiError):
+    """The cluster has no leader, or a new leader that does not know what was uploaded to the previous one."""
+
+
+def retry_push(push: Callable[[], None], say: Callable[[str], None]) -> None:
+    """Call `push`, which uploads an image's missing blobs and its manifests, again if the leader changed meanwhile."""
+    for pause_s in client.BACKOFF_S:
+        try:
+            return push()
+        except _InterruptedError as error:
+            say(f"repeating the interrupted upload: {error.message}")
+            time.sleep(pause_s)
+    return push()
+
+
 class _Body(io.RawIOBase):
     """A response's body as a file."""
 
@@ -212,4 +229,5 @@ def _as_api_error() -> Iterator[None]:
         yield
     except errors.RegistryError as error:
         reason = _REASONS.get(error.status, "BadRequest" if 400 <= error.status < 500 else "ServiceUnavailable")
-        raise ApiError(reason, error.reason or str(error)) from None
+        interrupted = error.status == 503 or any(message in error.reason for message in _LOST_UPLOAD)
+        raise (_InterruptedError if interrupted else ApiError)(reason, error.reason or str(error)) from None

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
-from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
 from steersman_cli.images.stored import stored_manifests
 from steersman_common.images import logins
 from steersman_common.images.client import Client
@@ -43,14 +43,17 @@ def pull(name: Reference, cluster: ClusterRegistry, platforms: Sequence[Platform
             with _as_copy_error("pull", name):  # so that it is not taken for a failure of the cluster
                 yield from remote.blob(digest, parts[digest])
 
-        for number, (digest, size) in enumerate(parts.items(), 1):
-            if not cluster.has_blob(name, digest):
-                say(f"{name.familiar}: blob {number} of {len(parts)}, {size / 1e6:.1f} MB")
-                cluster.put_blob(name, digest, size, download(digest))
-        for manifest in manifests:
-            cluster.put_manifest(
-                name, manifest.media_type, manifest.data, stored_tag(name) if manifest is top else manifest.digest
-            )
+        def upload() -> None:
+            for number, (digest, size) in enumerate(parts.items(), 1):
+                if not cluster.has_blob(name, digest):
+                    say(f"{name.familiar}: blob {number} of {len(parts)}, {size / 1e6:.1f} MB")
+                    cluster.put_blob(name, digest, size, download(digest))
+            for manifest in manifests:
+                cluster.put_manifest(
+                    name, manifest.media_type, manifest.data, stored_tag(name) if manifest is top else manifest.digest
+                )
+
+        retry_push(upload, say)
 
 
 def _for_platforms(top: Manifest, remote: RemoteImage, platforms: Sequence[Platform], say: Progress) -> list[Manifest]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import io
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import IO, Any
 
 from steersman.deprecation import renamed_names
@@ -16,7 +17,7 @@ from steersman_cli.images.archives import (
     ArchiveWriter,
     Image,
 )
-from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
 from steersman_common.images import errors, platforms
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images.reference import Reference
@@ -38,7 +39,7 @@ def load(archive: Archive, registry: ClusterRegistry, names: Sequence[Reference]
         if not image_names:
             raise ArchiveError("its image has no name: specify one with --tag NAME")
         for name in image_names:
-            _load_one(archive, image, name, registry, say)
+            retry_push(partial(_load_one, archive, image, name, registry, say), say)
             loaded.append(name)
     return loaded
 

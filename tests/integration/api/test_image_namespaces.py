@@ -10,7 +10,7 @@ import pytest
 
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
-from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
 from steersman_common.images.namespaces import qualified
 from steersman_common.images.reference import parse
 from tests.integration.registries import index_of, noisy_image
@@ -55,12 +55,16 @@ def registry(plane, user, member=None, **scope):
 def upload(images, name, *blobs):
     for blob in blobs:
         images.put_blob(name, blob.digest, len(blob.data), [blob.data])
-        assert images.has_blob(name, blob.digest)
+        with images.blob(name, blob.digest) as content:
+            assert content.read() == blob.data
 
 
 def push(images, name, image):
-    upload(images, name, image.config, *image.layers)
-    images.put_manifest(name, image.manifest.media_type, image.manifest.data)
+    def attempt():
+        upload(images, name, image.config, *image.layers)
+        images.put_manifest(name, image.manifest.media_type, image.manifest.data)
+
+    retry_push(attempt, print)  # on a busy machine, the leader can change
 
 
 def reason_of(call, *arguments):

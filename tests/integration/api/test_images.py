@@ -1,5 +1,6 @@
 """The cluster's own image registry, on real members."""
 
+import asyncio
 import base64
 import hashlib
 import io
@@ -7,6 +8,7 @@ import json
 import ssl
 import urllib.error
 import urllib.request
+from contextlib import suppress
 
 import pytest
 
@@ -14,13 +16,13 @@ from lab import images as made
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman_cli.images import bases, copying, transfer
-from steersman_cli.images.archives import opened
-from steersman_cli.images.cluster_registry import ClusterRegistry
+from steersman_cli.images.archives import ArchiveWriter, opened
+from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
 from tests.integration.registries import MockRegistry, docker_registry, index_of, noisy_image
-from tests.patience import wait_until
+from tests.patience import until, wait_until
 
 OCI = "application/vnd.oci.image.manifest.v1+json"
 WEB = parse("web:v1")
@@ -47,8 +49,6 @@ def described(media_type, data):
 def push(to, name, layer):
     """An image of one layer; its digest."""
     config = b'{"rootfs": {"type": "layers"}}'
-    for data in (config, layer):
-        to.put_blob(name, digest_of(data), len(data), (data,))
     manifest = {
         "schemaVersion": 2,
         "mediaType": OCI,
@@ -56,7 +56,13 @@ def push(to, name, layer):
         "layers": [described("application/vnd.oci.image.layer.v1.tar", layer)],
     }
     data = json.dumps(manifest).encode()
-    to.put_manifest(name, OCI, data)
+
+    def attempt():
+        for blob in (config, layer):
+            to.put_blob(name, digest_of(blob), len(blob), (blob,))
+        to.put_manifest(name, OCI, data)
+
+    retry_push(attempt, print)
     return digest_of(data)
 
 
@@ -235,3 +241,36 @@ def test_a_build_uses_a_stand_in_only_offline_or_if_the_registry_is_out_of_reach
             (public.image, False, ""),
             (unreachable, True, "cannot reach 127.0.0.1:1: Connection refused"),
         ]
+
+
+async def change_leader(plane):
+    async with plane.client() as client:
+        previous = (await client.cluster_status()).leader
+        successor = next(member.name for member in plane.members if member.name != previous)
+
+        async def has_changed():
+            with suppress(ApiError):
+                await client.transfer_leader(successor)
+            return (await client.cluster_status()).leader == successor
+
+        await until(has_changed, "a new leader")
+
+
+def test_a_push_survives_a_change_of_leader_between_its_blobs(three):
+    name, file, messages = parse("interrupted:v1"), io.BytesIO(), []
+
+    def say(message):
+        messages.append(message)
+        if len(messages) == 2:
+            asyncio.run(change_leader(three))
+
+    image = noisy_image("interrupted", 100)
+    writer = ArchiveWriter(file)
+    for blob in (image.manifest, image.config, *image.layers):
+        writer.add(blob.digest, len(blob.data), io.BytesIO(blob.data))
+    writer.name(name, OCI, image.digest, len(image.manifest.data), json.loads(image.manifest.data))
+    writer.finish()
+    file.seek(0)
+    with registry(three) as images, opened(file) as archive:
+        transfer.load(archive, images, [name], say)
+        assert layer_of(images, name) == image.layers[0].data
