@@ -95,7 +95,6 @@ class GatewayServices:
         self._written, self.problems = dict(written), problems
 
     async def _apply(self, documents: Iterable[dict[str, Any]]) -> None:
-        """Server-side, because a client-side apply confuses a TCP port and a UDP port of the same number."""
         for document in documents:
             [result] = await self._client.apply([document], server_side=True, force=True)
             if result.error is not None:

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from control.ingress.upsert import upsert
 from steersman import ApiError, AsyncClient
 
 log = logging.getLogger(__name__)
@@ -72,8 +73,9 @@ class LedgerStore:
             "metadata": {"name": NAME, "namespace": NAMESPACE},
             "data": {KEY: msgspec.json.encode(ledger, order="deterministic").decode()},
         }
-        [result] = await self._client.apply([config_map], force=True)
-        if result.error is None:
-            self._stored = ledger
+        try:
+            await upsert(self._client, config_map)
+        except ApiError as error:
+            log.warning("cannot write the ConfigMap %s/%s: %s", NAMESPACE, NAME, error)
         else:
-            log.warning("cannot write the ConfigMap %s/%s: %s", NAMESPACE, NAME, result.error)
+            self._stored = ledger

@@ -72,7 +72,9 @@ def trace(view: View, change: Change, subject: str = "") -> Trace:
             if owners is not None and not _belongs(writes[index], owners):
                 continue
             if place[0].kind == "Pod":
-                pods.append(_pod_span(view, place[1], place[2], writes))
+                # A StatefulSet's pods reuse their names.
+                own_writes = [write for write in writes if write.kv.create_revision == effect.revision]
+                pods.append(_pod_span(view, place[1], place[2], own_writes))
                 ends = [span.end for span in pods]
                 all_ready_at = dt.datetime.fromisoformat(max(ends)) if all(ends) else None
             elif effect not in change.writes if owners else effect.revision != change.revision:

@@ -87,7 +87,7 @@ def checks(
         async def check() -> str | None:
             if name not in completed_hooks and context.leadership.leader:
                 if not context.store.present(context.registry.find(kind=kind).key(namespace, object_name)).kvs:
-                    return f"the leader has not created the initial {kind} {object_name} yet".rstrip() + " yet"
+                    return f"the leader has not created the initial {kind} {object_name}".rstrip() + " yet"
                 completed_hooks.add(name)
             return None
 

@@ -64,10 +64,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
             metadata["annotations"] = {TRUNCATED: "truncated"}
         document = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}
         return Result((Create(document, service.namespace),), None, (f"service {service.key} has no Endpoints yet",))
-    if list(existing.subsets) == subsets and labels.items() <= existing.metadata.labels.items():
+    if list(existing.subsets) == subsets and labels == existing.metadata.labels:
         return NOTHING
     patch = {
-        "metadata": {"labels": labels, "annotations": {TRUNCATED: "truncated" if truncated else None}},
+        "metadata": {
+            "labels": dict.fromkeys(existing.metadata.labels) | labels,
+            "annotations": {TRUNCATED: "truncated" if truncated else None},
+        },
         "subsets": subsets,
     }
     change = Patch(Endpoints, existing.name, patch, existing.namespace, uid=existing.uid)

@@ -426,6 +426,7 @@ def _endpoint_fields(pod: Pod) -> tuple[Any, ...]:
         pod.metadata.labels,
         pod.status.pod_ips or pod.status.pod_ip,
         pod.ready,
+        pod.silent,
         pod.finished,
         pod.deleting,
         pod.spec.node_name,

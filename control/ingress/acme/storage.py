@@ -12,6 +12,7 @@ from control.ingress.acme.ledger import Ledger
 from control.ingress.acme.orders import new_key
 from control.ingress.acme.requests import Request
 from control.ingress.acme.secrets import is_foreign
+from control.ingress.upsert import upsert
 from steersman import ApiError, AsyncClient
 from steersman.types import ConfigMap, Secret
 
@@ -46,12 +47,7 @@ class Storage:
             return Ledger()
 
     async def save_ledger(self, ledger: Ledger) -> None:
-        """Does not use `apply`, whose copy in an annotation would limit the ledger to 256 KiB."""
-        data = {LEDGER_KEY: msgspec.json.encode(ledger).decode()}
-        if await self._get(ConfigMap, LEDGER, NAMESPACE) is None:
-            await self._client.create(_object("ConfigMap", LEDGER, data))
-        else:
-            await self._client.patch(ConfigMap, LEDGER, {"data": data}, NAMESPACE)
+        await upsert(self._client, _object("ConfigMap", LEDGER, {LEDGER_KEY: msgspec.json.encode(ledger).decode()}))
 
     async def cert_manager_secrets(self) -> set[str]:
         """Return the Secrets that cert-manager's Certificates name, which may not exist yet."""

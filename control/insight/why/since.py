@@ -28,7 +28,7 @@ def examine(view: View, resource: Resource, document: Document, revision: int) -
     """List the changes after a revision, newest first, and name the one that probably broke the object."""
     metadata = document["metadata"]
     changes_with_actor: list[tuple[Finding, str]] = []
-    for key in dict.fromkeys(related(view, resource, document, revision)):
+    for key in dict.fromkeys(related(view, resource, document, revision, set())):
         writes = view.writes(*key)
         for index, write in enumerate(writes):
             if write.kv.mod_revision <= revision:
@@ -63,16 +63,22 @@ def _suspect(changes: Sequence[Finding], failure_revision: int) -> Finding | Non
     )
 
 
-def related(view: View, resource: Resource, document: Document, revision: int) -> Iterator[ObjectKey]:
+def related(
+    view: View, resource: Resource, document: Document, revision: int, visited: set[ObjectKey]
+) -> Iterator[ObjectKey]:
     """Yield the keys of an object, its owners, its dependencies and its namespace's policies."""
     metadata = document["metadata"]
     namespace = metadata.get("namespace", "")
-    yield resource, namespace, metadata["name"]
+    key = resource, namespace, metadata["name"]
+    if key in visited:  # owner references can form a cycle
+        return
+    visited.add(key)
+    yield key
     for owner in metadata.get("ownerReferences") or ():
         owner_resource = view.resource(f"{owner['apiVersion']}/{owner['kind']}")
         owner_document = view.get(f"{owner['apiVersion']}/{owner['kind']}", namespace, owner["name"])
         if owner_resource is not None and owner_document is not None:
-            yield from related(view, owner_resource, owner_document, revision)
+            yield from related(view, owner_resource, owner_document, revision, visited)
     spec = document.get("spec") or {}
     for pod in _pods(resource, document):
         yield from _referenced_objects(view, pod)
@@ -82,7 +88,7 @@ def related(view: View, resource: Resource, document: Document, revision: int) -
         for backend in view.list(Pod, namespace, from_labels(spec["selector"]))[:1]:
             kind = view.resource(Pod)
             assert kind is not None
-            yield from related(view, kind, {"apiVersion": "v1", "kind": "Pod", **backend.to_dict()}, revision)
+            yield from related(view, kind, {"apiVersion": "v1", "kind": "Pod", **backend.to_dict()}, revision, visited)
     for kind_name in NAMESPACE_POLICY_KINDS if namespace else ():
         policy_resource = view.resource(kind_name)
         if policy_resource is not None:

@@ -94,8 +94,8 @@ class _Whatif(LazyGroup):
                 failure = error
             except click.exceptions.Exit as finished:  # --help
                 code = finished.exit_code
-        session: SimulatedSession = ctx.obj
-        forecast = session.forecast
+        session = ctx.obj  # not yet simulated if the command is unknown
+        forecast = session.forecast if isinstance(session, SimulatedSession) else None
         refused = forecast is not None and bool(forecast.refused)
         for line in problems.getvalue().splitlines():
             if not refused or line.startswith("Warning"):

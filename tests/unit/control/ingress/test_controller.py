@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from control.ingress import ledger
 from control.ingress.controller import IngressController
 from control.sessions.feed import Feed
 from steersman.errors import ApiError
@@ -229,3 +230,12 @@ async def test_a_translation_follows_the_global_settings_and_the_hosts_other_ing
     await plane.client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
     await comes(routes, [("prefix", 1024)])
     assert all(port.clients.proxy_protocol for port in ProxyPorts.decode(node.objects["ProxyPorts//ports"]).ports)
+
+
+async def test_a_full_ledger_is_saved() -> None:
+    async with running_plane() as plane:
+        await plane.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}})
+        store = ledger.LedgerStore(plane.client)
+        for claims in (1, ledger.MAX_CLAIMS):
+            await store.save(ledger.Ledger({f"{number:024}": number for number in range(claims)}))
+            assert len((await ledger.LedgerStore(plane.client).load()).seniority) == claims

@@ -203,3 +203,15 @@ def test_a_deletion_in_another_namespace_that_cites_the_change_is_not_undone() -
     revision = world.put(CONFIG % ("c", "red"))
     world.delete("ConfigMap", "old", "namespace-controller", revision, namespace="leaving")
     assert [(one.step.action, one.step.object.name) for one in undoing(world, revision)] == [("delete", "c")]
+
+
+def test_a_trace_ignores_other_pods_that_had_the_same_name() -> None:
+    world, revisions = World(), {}
+    for seconds in (3, 7):
+        revisions[seconds] = world.put(pod("db-0"))
+        world.later(seconds)
+        world.put(pod("db-0", ready=True), "node:node-1", revisions[seconds])
+        world.later(600)
+        world.delete("Pod", "db-0")
+    for seconds, revision in revisions.items():
+        assert trace.trace(world.view(), changes.change(world.view(), revision)).seconds == seconds

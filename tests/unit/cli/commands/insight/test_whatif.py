@@ -48,3 +48,8 @@ def test_the_form_of_the_forecast_may_be_said_behind_the_command(words: str) -> 
     context = click.Context(steer, info_name="steer")
     with whatif.make_context("whatif", words.split(), parent=context) as found:
         assert found.params["output"] == "json"
+
+
+def test_an_unknown_command_is_a_usage_error() -> None:
+    with pytest.raises(click.ClickException, match="nosuch"):
+        whatif.main(["nosuch"], standalone_mode=False)

@@ -94,3 +94,10 @@ def test_addresses_that_endpoints_may_not_have_are_left_out(now: Any) -> None:
     (create,) = reconcile(View(SERVICE, (one("a", endpoint("127.0.0.1"), endpoint("10.0.0.1")),), None), now).intents
     assert isinstance(create, Create)
     assert create.document["subsets"] == [{"addresses": [address("10.0.0.1")], "ports": PORTS}]
+
+
+def test_a_label_that_the_service_lost_is_removed(now: Any) -> None:
+    labels = {"a": "b", MANAGED_BY: "endpoint-controller"}
+    existing = Endpoints.from_dict({"metadata": {"name": "web", "namespace": "ka", "labels": labels | {"old": "x"}}})
+    (patch,) = reconcile(View(SERVICE, (), existing), now).intents
+    assert patch.patch["metadata"]["labels"] == labels | {"old": None}

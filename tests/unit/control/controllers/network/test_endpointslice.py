@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from control.controllers.network.endpointslice import SLICE_MAX, View, reconcile
+from control.controllers.network.endpointslice import SLICE_MAX, View, _endpoint_fields, reconcile
 from steersman._reconciliation.intents import Create, Delete, Patch
 from steersman.types import EndpointSlice, Service
 
@@ -149,3 +149,11 @@ def test_hints_by_zone_leave_out_endpoints_that_are_not_ready(backend: Any, pod:
     zones = [hint["forZones"][0]["name"] if hint else None for hint in hints]
     assert sorted(zones[:4]) == ["a", "a", "b", "b"]
     assert zones[4] is None
+
+
+def test_a_returned_node_that_reports_its_pod_as_unready_triggers_an_update(backend: Any) -> None:
+    def unready(reason: str, containers_ready: str) -> Any:
+        ready = {"type": "Ready", "status": "False", "reason": reason}
+        return backend(1, status={"conditions": [ready, {"type": "ContainersReady", "status": containers_ready}]})
+
+    assert _endpoint_fields(unready("NodeNotReady", "True")) != _endpoint_fields(unready("ContainersNotReady", "False"))

@@ -161,3 +161,12 @@ def test_a_killed_sidecar_does_not_count_against_a_succeeded_pod() -> None:
     sidecar = {"name": "sidecar", "image": "proxy", "restartPolicy": "Always"}
     world.put(pod(initContainers=[sidecar], status={"phase": "Succeeded", "initContainerStatuses": [killed]}))
     assert world.why("Pod", "web").answer == "Pod web completed successfully."
+
+
+def test_changes_are_found_in_a_cycle_of_owners() -> None:
+    world = World()
+    began = world.put(pod())
+    for name, owner in ("ab", "ba"):
+        owners = [{"apiVersion": "v1", "kind": "ConfigMap", "name": owner, "uid": owner}]
+        world.put({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "ownerReferences": owners}})
+    assert "2 changes" in world.why("ConfigMap", "a", since=began).answer
