@@ -87,7 +87,8 @@ class ImageRegistry:
 
     async def belongs_to(self, scope: Scope, digest: str, likely_name: str = "") -> bool:
         """Whether a scope may use some contents, as far as this member knows. `likely_name` is searched first."""
-        if self.recent.has(scope, digest):
+        # A former leader's records would make a client skip blobs that the new leader does not know.
+        if self._is_leader() and self.recent.has(scope, digest):
             return True
         for name in dict.fromkeys((likely_name, "")):
             for image in filter(scope.can_use, self.names.list(name)):

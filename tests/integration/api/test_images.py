@@ -243,17 +243,15 @@ def test_a_build_uses_a_stand_in_only_offline_or_if_the_registry_is_out_of_reach
         ]
 
 
-async def change_leader(plane):
+async def make_leader(plane, member):
     async with plane.client() as client:
-        previous = (await client.cluster_status()).leader
-        successor = next(member.name for member in plane.members if member.name != previous)
 
-        async def has_changed():
+        async def leads():
             with suppress(ApiError):
-                await client.transfer_leader(successor)
-            return (await client.cluster_status()).leader == successor
+                await client.transfer_leader(member.name)
+            return (await client.cluster_status()).leader == member.name
 
-        await until(has_changed, "a new leader")
+        await until(leads, f"{member.name} leads")
 
 
 def test_a_push_survives_a_change_of_leader_between_its_blobs(three):
@@ -262,7 +260,7 @@ def test_a_push_survives_a_change_of_leader_between_its_blobs(three):
     def say(message):
         messages.append(message)
         if len(messages) == 2:
-            asyncio.run(change_leader(three))
+            asyncio.run(make_leader(three, three.members[1]))
 
     image = noisy_image("interrupted", 100)
     writer = ArchiveWriter(file)
@@ -271,6 +269,7 @@ def test_a_push_survives_a_change_of_leader_between_its_blobs(three):
     writer.name(name, OCI, image.digest, len(image.manifest.data), json.loads(image.manifest.data))
     writer.finish()
     file.seek(0)
-    with registry(three) as images, opened(file) as archive:
+    asyncio.run(make_leader(three, three.members[0]))
+    with registry(three, three.members[0]) as images, opened(file) as archive:
         transfer.load(archive, images, [name], say)
         assert layer_of(images, name) == image.layers[0].data
