@@ -1,0 +1,89 @@
+"""The pod network's index of the cluster's nodes and Services. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from net.dns.control import Names
+from net.dns.records import entry_of
+from net.plan import (
+    Peer,
+    peer_of,
+)
+from net.services.endpointslicecache import EndpointSliceCache
+from net.services.healthcheck import HealthCheck, check_of
+from net.services.rules import balancer_addresses
+from net.view import NetworkView, NodeEndpoint
+from steersman.types import Node
+from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.labels import ZONE_LABEL
+
+
+class ClusterState:
+    """Derives peers, health checks, announced addresses and DNS entries from the view.
+
+    `view` may be replaced at any time. The derived state changes only in `refresh`.
+    """
+
+    def __init__(self, node_name: str) -> None:
+        self.view = NetworkView()
+        self.informed = False  # whether a view has ever been received
+        self.peers: dict[str, Peer] = {}
+        self.slices = EndpointSliceCache()
+        self.zone = ""
+        self.mesh: Mapping[str, str] = {}  # mesh mode by Service
+        self.node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = {}
+        self.health_checks: dict[str, HealthCheck] = {}  # by Service
+        self.balancers: dict[str, list[str]] = {}  # addresses that this host announces, by Service
+        self.namespaces: frozenset[str] | None = None
+        self._node_name = node_name
+        self._nodes: dict[str, Node] = {}
+
+    def refresh(self) -> set[str]:
+        """Update the derived state from `view`. Return the keys of the Services that changed."""
+        view = self.view
+        for name, node in view.nodes.items():
+            if self._nodes.get(name) is not node:
+                self._nodes[name] = node
+                if peer := peer_of(node):
+                    self.peers[name] = peer
+                else:
+                    self.peers.pop(name, None)
+        for name in [name for name in self._nodes if name not in view.nodes]:
+            del self._nodes[name]
+            self.peers.pop(name, None)
+        changed = self.slices.update(view)
+        own_node = view.nodes.get(self._node_name)
+        zone = own_node.metadata.labels.get(ZONE_LABEL, "") if own_node is not None else self.zone
+        if zone != self.zone:
+            self.zone, changed = zone, changed | self.slices.services.keys()
+        old_mesh, self.mesh = self.mesh, view.mesh
+        changed |= {key for key in old_mesh.keys() | view.mesh.keys() if old_mesh.get(key) != view.mesh.get(key)}
+        old_endpoints, self.node_endpoints = self.node_endpoints, view.node_endpoints
+        changed |= {key for key, _ in old_endpoints.items() ^ view.node_endpoints.items()}
+        for key in changed:
+            service = self.slices.services.get(key)
+            if check := check_of(service, self.slices.slices(key), self._node_name):
+                self.health_checks[key] = check
+            else:
+                self.health_checks.pop(key, None)
+            if service is not None and service.metadata.annotations.get(ANNOUNCED_BY) == self._node_name:
+                self.balancers[key] = balancer_addresses(service)
+            else:
+                self.balancers.pop(key, None)
+        self.namespaces = frozenset(view.namespaces)
+        return changed
+
+    def ready(self, peers: Mapping[str, Peer]) -> dict[str, Peer]:
+        """Return the peers whose nodes are Ready."""
+        return {name: peer for name, peer in peers.items() if name in self._nodes and self._nodes[name].ready}
+
+    def all_dns_names(self) -> Names | None:
+        """Return the DNS entries of all Services, or None before the first view."""
+        return self.dns_names(self.slices.services, whole=True) if self.informed else None
+
+    def dns_names(self, keys: Collection[str], *, whole: bool = False) -> Names:
+        """Return the DNS server's update for these Services."""
+        services = self.slices.services
+        entries = {key: entry_of(services[key], self.slices.slices(key)) if key in services else None for key in keys}
+        return Names(entries, tuple(self.view.namespaces), self.health_checks, whole)

@@ -1,0 +1,217 @@
+"""Keeps the host's links, addresses, routes and neighbours as `net.plan` computes them."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection, Mapping
+
+from net import metrics
+from net.clusterstate import ClusterState
+from net.encryption.keeper import Encryption
+from net.ipam import gateway
+from net.kernel.links import Attachment, Gateway
+from net.plan import (
+    BRIDGE,
+    BRIDGE_ROLE,
+    POD_ROLE,
+    TUNNELS,
+    Address,
+    Difference,
+    Item,
+    Items,
+    Link,
+    Neighbour,
+    Peer,
+    Port,
+    Route,
+    Underlay,
+    desired,
+    difference,
+    mac_of,
+    peers_to_compare,
+    pod_link,
+    pod_mtu,
+)
+from net.running import NetworkResources
+from net.services.announcements import Announcements, open_socket
+from net.view import HostNetwork
+from steersman_common.logs import fields
+
+log = logging.getLogger(__name__)
+
+MAX_REPAIR_PASSES = 3  # a repair may undo another (a link that is set up again loses its neighbours); more never helps
+
+
+class LinkKeeper:
+    """Tracks the attached pods and the routed peers, and changes the kernel in the links thread.
+
+    The caller holds `PodNetwork`'s sync lock for `update_routes`, `repair` and `remove_all`. Pods' links and load
+    balancer addresses change without that lock.
+    """
+
+    def __init__(
+        self,
+        host: HostNetwork,
+        cluster: ClusterState,
+        encryption: Encryption,
+        resources: Callable[[], NetworkResources],
+    ) -> None:
+        self.host = host
+        self.pod_cidr = ""
+        self.attachments: dict[str, Attachment] = {}  # by link name
+        self.routed: dict[str, Peer] = {}  # the peers that are configured in the kernel
+        self.announcements = Announcements(self._take_address, self._release_address)
+        self._cluster = cluster
+        self._encryption = encryption
+        self._resources = resources
+        self._retained: set[str] | None = None  # link names given to `retain`; None before
+        self._detaching: list[Attachment] = []
+        self._detach_lock = asyncio.Lock()
+
+    def pod_gateway(self, underlay: Underlay) -> Gateway:
+        """Return the gateway and MTU for this host's pods."""
+        address = gateway(self.pod_cidr)
+        return Gateway(
+            address, mac_of(address, BRIDGE_ROLE), pod_mtu(underlay, encrypted=self._encryption.own_keys is not None)
+        )
+
+    async def remove_all(self) -> None:
+        """Remove all of our links and routes, including those of attached pods."""
+        running = self._resources()
+        await running.links_thread.run(self._remove_all, running)
+
+    def _remove_all(self, running: NetworkResources) -> None:
+        actual = running.links.read({})
+        removable = [item for item in actual.values() if isinstance(item, Link | Port | Route)]
+        running.links.remove(sorted(removable, key=lambda item: isinstance(item, Link)))
+
+    # --- pods ---
+
+    async def detach(self, running: NetworkResources, attachment: Attachment) -> None:
+        """Remove a pod's link and neighbour entry.
+
+        Concurrent calls are batched, because the kernel takes as long to delete one link as twenty.
+        """
+        if self._retained:
+            self._retained.discard(pod_link(attachment.pod_uid))
+        self._detaching.append(attachment)
+        async with self._detach_lock:
+            batch, self._detaching = self._detaching, []
+            if batch:
+                await running.links_thread.run(running.links.remove, _host_items(batch))
+
+    async def retain(self, pod_uids: Collection[str]) -> tuple[str, ...]:
+        """Remove the links of all other pods, and return the names of the removed links."""
+        live = {pod_link(uid) for uid in pod_uids}
+        for name in [name for name in self.attachments if name not in live]:
+            del self.attachments[name]
+        running = self._resources()
+        self._retained = live
+        stale = await running.links_thread.run(self._reclaim, running)
+        metrics.ATTACHED_PODS.set(len(self.attachments))
+        if stale:
+            log.info("removed the network interfaces of deleted pods %s", fields(links=len(stale)))
+        return stale
+
+    def _reclaim(self, running: NetworkResources) -> tuple[str, ...]:
+        ports = [item for item in running.links.read({}).values() if isinstance(item, Port)]
+        stale = [port for port in ports if not self._may_be_owned(port) and port.name not in self.attachments]
+        running.links.remove(stale)
+        return tuple(port.name for port in stale)
+
+    def _may_be_owned(self, port: Port) -> bool:
+        """Whether a link belongs to a pod of an earlier run that is, or may be, alive and not attached again yet."""
+        return self._retained is None or port.name in self._retained
+
+    # --- load balancer addresses ---
+
+    async def start_announcing(self) -> None:
+        """Open the ARP socket, and adopt the addresses that an earlier run assigned."""
+        running = self._resources()
+        addresses = await running.links_thread.run(self._read_balancer_addresses, running)
+        self.announcements.open(await running.links_thread.run(open_socket, running.underlay.name), addresses)
+
+    def _read_balancer_addresses(self, running: NetworkResources) -> set[str]:
+        reserved = {gateway(self.pod_cidr), self.host.dns_ip}
+        listening = (item for item in running.links.read({}).values() if isinstance(item, Address) and item.listening)
+        return {item.address for item in listening if item.link == BRIDGE and item.address not in reserved}
+
+    async def _take_address(self, address: str) -> None:
+        running = self._resources()
+        item = Address(BRIDGE, address, listening=True)
+        await running.links_thread.run(running.links.add, item, {}, self.pod_gateway(running.underlay))
+
+    async def _release_address(self, address: str) -> None:
+        running = self._resources()
+        await running.links_thread.run(running.links.remove, [Address(BRIDGE, address, listening=True)])
+
+    # --- routes and drift ---
+
+    async def update_routes(self) -> None:
+        """Apply the changes of the peers since they were last routed, without reading the kernel's state."""
+        running, peers = self._resources(), self._encryption.routed(self._cluster.peers)
+        if peers == self.routed:
+            return
+        before, after = peers_to_compare(self.host, self.pod_cidr, self.routed, peers)
+        change = difference(self._plan(after), self._plan(before))
+        await running.links_thread.run(self._apply, running, change)
+        self.routed = peers
+
+    async def repair(self, running: NetworkResources) -> int:
+        """Compare the kernel's state with the plan and fix it. Return the number of changed items."""
+        return await running.links_thread.run(self._repair, running)
+
+    def _repair(self, running: NetworkResources) -> int:
+        repaired, peers = 0, self._encryption.routed(self._cluster.peers)
+        for _ in range(MAX_REPAIR_PASSES):
+            planned = self._plan(peers)
+            change = self._without_early_removals(difference(planned, running.links.read(planned)))
+            if not change:
+                break
+            self._apply(running, change)
+            for item in (*change.remove, *change.add):
+                metrics.DRIFT_REPAIRED.labels(item.key[0]).inc()
+            if running.settled:
+                log.info(
+                    "restored network settings that were changed externally: %s",
+                    ", ".join(str(item) for item in (*change.remove, *change.add)[:5]),
+                )
+            repaired += len(change.remove) + len(change.add)
+        running.settled, self.routed = True, peers
+        return repaired
+
+    def _without_early_removals(self, change: Difference) -> Difference:
+        """Leave out the removal of an earlier run's items that may still be needed.
+
+        These are pods' links and neighbours until `retain` is called, and routes to other nodes until the first view.
+        """
+        waiting = self._retained is None or any(name not in self.attachments for name in self._retained)
+        removed = tuple(
+            item
+            for item in change.remove
+            if not (isinstance(item, Port) and self._may_be_owned(item))
+            and not (isinstance(item, Neighbour) and item.link == BRIDGE and waiting)
+            and not (item.link in TUNNELS and not isinstance(item, Link) and not self._cluster.informed)
+        )
+        return Difference(removed, change.add)
+
+    def _plan(self, peers: Mapping[str, Peer]) -> Items:
+        pods = {attachment.pod_uid: attachment.address for attachment in list(self.attachments.values())}
+        items = desired(self.host, self.pod_cidr, self._resources().underlay, peers, pods, self._encryption.own_keys)
+        announced = (Address(BRIDGE, address, listening=True) for address in tuple(self.announcements.held))
+        return items | {item.key: item for item in announced}
+
+    def _apply(self, running: NetworkResources, change: Difference) -> None:
+        running.links.remove(change.remove)
+        gateway = self.pod_gateway(running.underlay)
+        for item in change.add:
+            running.links.add(item, self.attachments, gateway)
+
+
+def _host_items(attachments: Collection[Attachment]) -> list[Item]:
+    """Return the neighbour entries and links that these pods have on the host."""
+    items: list[Item] = [
+        Neighbour(BRIDGE, pod.address, mac_of(pod.address, POD_ROLE)) for pod in attachments if pod.address
+    ]
+    return items + [Port(pod_link(pod.pod_uid)) for pod in attachments]
