@@ -88,7 +88,7 @@ class NodeEndpoint(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PolicyView:
-    """What the control plane sent: policies for this node's pods, those pods, and others that the policies name.
+    """The NetworkPolicies for this node's pods, those pods, and the peers that the policies select.
 
     `number` orders views: an older one has no effect after a newer one.
     """
@@ -105,10 +105,12 @@ class PolicyView:
 class NetworkView:
     """The cluster's nodes, Services and EndpointSlices, by key ("name" or "namespace/name").
 
-    `namespaces` (names) lets DNS tell an empty namespace from one that does not exist; left out, a namespace exists
-    when it has a Service. `policies` is what NetworkPolicies need. `mesh` has the Services that are in it and how
-    (`steersman_common.mesh`), while this node's proxy serves it. `proxy_ports` are those on which the proxy listens for
-    Ingresses and Gateways. `node_endpoints` has the Services that are served at this node's own addresses.
+    Attributes:
+        namespaces: names, so that DNS can tell an empty namespace from a missing one. A namespace with a Service
+            always exists.
+        mesh: the mesh mode (`steersman_common.mesh`) of each meshed Service, while this node's proxy serves the mesh.
+        proxy_ports: the ports on which the proxy listens for Ingresses and Gateways.
+        node_endpoints: the Services that are served at this node's own addresses.
     """
 
     nodes: Mapping[str, Node] = field(default_factory=dict)

@@ -30,7 +30,7 @@ Document = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class HostFacts:
-    """What does not change while the host is up. Bytes and counts."""
+    """The host's properties that are fixed while it is up. Sizes are in bytes."""
 
     cpus: int
     memory: int
@@ -88,7 +88,7 @@ def capacity(facts: HostFacts) -> dict[str, str]:
 
 
 def allocatable(facts: HostFacts, settings: PressureSettings) -> dict[str, str]:
-    """What pods may request: the capacity less the reservations and the hard eviction thresholds."""
+    """Return the capacity minus the reservations and the hard eviction thresholds."""
     millicores = facts.cpus * 1000
     return {
         "cpu": quantity.render("cpu", millicores - settings.withheld("cpu", millicores)),
@@ -114,9 +114,9 @@ def _conditions(pressure: Collection[str], problem: str) -> list[Document]:
             "type": kind,
             "status": "True" if kind in pressure else "False",
             "reason": "Kubelet" + (bad if kind in pressure else good),
-            "message": texts[what][0 if kind in pressure else 1],
+            "message": texts[resource][0 if kind in pressure else 1],
         }
-        for kind, (bad, good, what) in reasons.items()
+        for kind, (bad, good, resource) in reasons.items()
     ]
     conditions.append(
         {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": problem}
@@ -148,7 +148,7 @@ class NodeStatus:
         self._runtime_version = runtime_version
         self._since: dict[str, tuple[str, str]] = {}
         self._last: Document | None = None
-        self._cpu = capacity(facts), allocatable(facts, settings)
+        self._resources = capacity(facts), allocatable(facts, settings)
 
     def document(
         self,
@@ -164,7 +164,7 @@ class NodeStatus:
         ports_in_use: Collection[str] = (),
         encryption: EncryptionStatus | None = None,
     ) -> tuple[Document, bool]:
-        """The NodeStatus document, and whether it differs from the last one apart from the times of observation.
+        """Return the NodeStatus document, and whether it differs from the last one apart from the times of observation.
 
         `problem` says why the node cannot run pods, "" when it can; `volumes` are those whose directories are here;
         `meshed`: its proxy serves the mesh; `network_problem` is what the pod network's self-test found;
@@ -190,16 +190,16 @@ class NodeStatus:
         else:
             self._since.pop(podencryption.CONDITION, None)
         for condition in conditions:
-            known = self._since.get(condition["type"])
-            if known is None or known[0] != condition["status"]:
-                known = self._since[condition["type"]] = (condition["status"], now)
-            condition["lastTransitionTime"] = known[1]
+            transition = self._since.get(condition["type"])
+            if transition is None or transition[0] != condition["status"]:
+                transition = self._since[condition["type"]] = (condition["status"], now)
+            condition["lastTransitionTime"] = transition[1]
         facts, external_ip = self._facts, self._registration.external_ip
         largest = sorted(images, key=lambda image: (-image.size_bytes, image.name))[:MAX_IMAGES]
         counts = (devices or {}).items()
         status: Document = {
-            "capacity": self._cpu[0] | {name: str(count.capacity) for name, count in counts},
-            "allocatable": self._cpu[1] | {name: str(count.healthy) for name, count in counts},
+            "capacity": self._resources[0] | {name: str(count.capacity) for name, count in counts},
+            "allocatable": self._resources[1] | {name: str(count.healthy) for name, count in counts},
             "conditions": conditions,
             "addresses": [
                 {"type": "InternalIP", "address": self._address},
@@ -229,7 +229,7 @@ class NodeStatus:
         return status, changed
 
     def node(self, status: Document) -> Document:
-        """The Node document with which the agent introduces itself."""
+        """Return the Node document with which the agent introduces itself."""
         return {
             "apiVersion": "v1",
             "kind": "Node",

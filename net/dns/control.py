@@ -1,7 +1,7 @@
 """The protocol between the agent and the DNS server process: messages on a Unix socket.
 
-    the process, first        the `Settings` that it has, and with them its sockets (`greet`)
-    the agent                 `Names`: all Services, then whatever changes; at last perhaps `END`
+    the process, first        its `Settings` and its sockets (`greet`)
+    the agent                 `Names`: all Services, then the changes. An empty message stops the process
     the process               its metrics, as text
 
 Each message except the greeting is preceded by its length in four bytes.
@@ -42,7 +42,10 @@ class Settings(msgspec.Struct, frozen=True):
 
 
 class Names(msgspec.Struct, frozen=True):
-    """Services that changed, by key; None for those that are gone. With `whole` there are no others. And all health checks."""
+    """An update: the changed Services by key (None if deleted), all namespaces and all health checks.
+
+    With `whole`, `services` is the complete set.
+    """
 
     services: Mapping[str, Entry | None]
     namespaces: tuple[str, ...]
@@ -51,7 +54,7 @@ class Names(msgspec.Struct, frozen=True):
 
 
 class Sockets(NamedTuple):
-    """Where questions arrive. Agent and process both hold them open, so queries queue up while one restarts."""
+    """The DNS sockets. The agent and the process both hold them open, so queries queue up while either restarts."""
 
     datagrams: socket.socket
     streams: socket.socket
@@ -67,7 +70,7 @@ def greet(agent: socket.socket, settings: bytes, sockets: Sockets) -> None:
 
 
 def greeting(process: socket.socket) -> tuple[bytes, Sockets]:
-    """What a process says first. Raises OSError."""
+    """Receive a process's settings and sockets. Raises OSError."""
     settings, descriptors, _, _ = socket.recv_fds(process, GREETING_BYTES, len(Sockets._fields))
     if len(descriptors) != len(Sockets._fields):
         raise ConnectionError("the DNS server process exited")

@@ -1,11 +1,10 @@
 """The node's DNS server process. It outlives the agent that started it, so DNS works while no agent runs.
 
-It begins to answer with the first `Names` that it receives, and answers from the last ones when its agent ends. The next
-agent finds it at its control socket and sends it all names again. It ends when an agent says so, and when none will
-come:
+It starts answering after the first `Names` message, and keeps its data when the agent exits. The next agent connects to
+the control socket and sends all names again. The process exits when an agent tells it to, or when no agent will connect:
 
-- the control socket's file is gone, or another process': the host has left the cluster
-- an agent runs that answers names itself, as those of version 0.1 do: it emptied the file that agents lock
+- the control socket's file was deleted (the host has left the cluster) or belongs to another process
+- the agents' lock file is empty, which means that a version 0.1 agent is running and serves DNS itself
 
     python steersman_servers.py steer-dns SETTINGS DATAGRAMS STREAMS CONTROL AGENT    all but the first are open sockets' numbers
 """
@@ -61,7 +60,7 @@ class DnsProcess:
         return [address for address in self._resolv_conf.read().nameservers if address != self._settings.address]
 
     async def run(self) -> None:
-        """Until an agent says that it is over, or none will come any more."""
+        """Serve until an agent stops this process, or no further agent is expected."""
         agent: socket.socket | None = self._agent
         while agent and not await self._follow(agent):
             agent = await self._next_agent()
@@ -69,7 +68,7 @@ class DnsProcess:
         await self._server.stop()
 
     async def _next_agent(self) -> socket.socket | None:
-        while self._may_come():
+        while self._expects_agent():
             with suppress(TimeoutError, OSError):
                 async with asyncio.timeout(AGENT_POLL_S):
                     agent, _ = await asyncio.get_running_loop().sock_accept(self._control)
@@ -77,13 +76,13 @@ class DnsProcess:
                 return agent
         return None
 
-    def _may_come(self) -> bool:
+    def _expects_agent(self) -> bool:
         try:
-            ours = self._path.stat().st_ino == self._inode
+            is_own_socket = self._path.stat().st_ino == self._inode
         except FileNotFoundError:
             return False
         lock = self._path.with_name("lock")
-        return ours and (not lock.exists() or lock.stat().st_size > 0)
+        return is_own_socket and (not lock.exists() or lock.stat().st_size > 0)
 
     async def _follow(self, agent: socket.socket) -> bool:
         """Apply an agent's messages; return whether this process is to end, as opposed to just the agent."""
@@ -91,7 +90,7 @@ class DnsProcess:
         reporting = asyncio.create_task(_report_metrics(writer))
         try:
             while message := await receive(reader):
-                await self._learn(msgspec.json.decode(message, type=Names))
+                await self._apply(msgspec.json.decode(message, type=Names))
         except (OSError, asyncio.IncompleteReadError):
             return False
         finally:
@@ -99,7 +98,7 @@ class DnsProcess:
             writer.close()
         return True
 
-    async def _learn(self, names: Names) -> None:
+    async def _apply(self, names: Names) -> None:
         gone = set(self._zone.services) - names.services.keys() if names.whole else ()
         for key in gone:
             self._zone.update(key, None)

@@ -1,22 +1,21 @@
 """The kernel's nftables, through libnftables in this process: the table `ip steersman` and its fixed part.
 
-The fixed part sends packets to the Services' chains (`service.py`), masquerades what must come back through this host,
-and refuses what is sent to a ClusterIP that no chain serves:
+The fixed part sends packets to the Services' chains (`net.services.rules`), masquerades connections whose replies must
+pass this host, and rejects packets to a ClusterIP without endpoints:
 
-    dispatch      by (address, protocol, port) in `services`; packets to the host itself, but for its DNS, by the same in
-                  `hostports`, by (protocol, port) in `nodeports`
-    guard         127.0.0.1 is for the host alone: its ports lead to pods (`route_localnet`), which must not come back by it
+    dispatch      looks up (address, protocol, port) in `services`. Packets to the host itself, except to its DNS address,
+                  are also looked up in `hostports`, and by (protocol, port) in `nodeports`
+    guard         drops packets to 127.0.0.0/8 from other interfaces, which `route_localnet` would let in
     …-sources     only nodes and allowed ranges send into the pod network (`sources.py`)
     prerouting    pods' and other hosts' packets -> dispatch
     output        the host's own packets -> dispatch
-    postrouting   masquerade: a pod that reached itself through a Service (`hairpin`: the answer must not short-cut
-                  inside the pod); clients from outside the cluster (the answer must pass this host's NAT, unless the
-                  packet is marked to keep its source); pods that talk to anything that is no pod. What goes on to a
-                  pod gets the bridge's address, which every node routes to this one by the tunnel it came by.
-                  The Ingress proxy gets an address of its own, by which other nodes' policies know it
+    postrouting   masquerades hairpin traffic (or the reply would stay inside the pod), clients from outside the cluster
+                  (unless marked to keep their source), and traffic from pods to non-pod addresses. Packets for a pod
+                  get the bridge's address, which every node routes back through the tunnel. The Ingress proxy gets a
+                  separate address, by which other nodes' policies recognise it
     refuse        forward, host-output: TCP reset or ICMP port-unreachable
     …-policies    a pod's connections to and from others, by its address in `egress` and `ingress` (`networkpolicies.py`)
-    host-input    the address of a load balancer is no way to the host's own servers
+    host-input    keeps clients from reaching the host's own servers at a load balancer's address
     mesh-…        the same policies, for what the mesh leads to the host's proxy (`mesh.py`);
                   `forward` keeps all others from pods that are `strict`
 
@@ -78,7 +77,7 @@ class FixedChain:
 
 
 def translated_by_us(host: HostNetwork) -> str:
-    """The condition for connections to Services and host ports, as opposed to Docker's published ports, for example.
+    """Return the condition for connections to Services and host ports, as opposed to Docker's published ports, for example.
 
     In the proxy mode iptables, another table translates Services' addresses, and the two cannot be told apart.
     """
@@ -88,23 +87,23 @@ def translated_by_us(host: HostNetwork) -> str:
 
 
 def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
-    """The fixed part, by chain name, in an order in which each chain follows those it jumps to."""
+    """Return the fixed part, by chain name, in an order in which each chain follows those it jumps to."""
     not_dns = f" ip daddr != {host.dns_ip}" if host.dns_ip else ""
     to_service, to_host = f"ip daddr {host.service_cidr}{not_dns}", f"fib daddr type local{not_dns}"
     cluster, bridge = any_range(host.cluster_cidrs), gateway(pod_cidr)
     dropped = f"meta mark & {DROP_MARK:#x} == {DROP_MARK:#x} drop"
     refused = "ip daddr . meta l4proto . th dport @refused"
-    of_the_mesh = f"ip dscp {DSCP} ip daddr {pod_cidr}"  # and for a pod here
+    mesh_inbound = f"ip dscp {DSCP} ip daddr {pod_cidr}"
     leaving = f'ip saddr {pod_cidr} ip daddr != {cluster} oifname != "{BRIDGE}"'
     # A connection that is translated does not return from the jump, so it keeps the mark.
     translate = (
         f"ct mark set ct mark | {SERVICE_CONNECTION:#x}",
-        f"{of_the_mesh} meta l4proto vmap @arrivals",
+        f"{mesh_inbound} meta l4proto vmap @arrivals",
         "jump dispatch",
         f"ct mark set ct mark & {~SERVICE_CONNECTION & 0xFFFFFFFF:#x}",
     )
     # While the agent restarts, DNS is not served. A client that is refused gives up; one that gets no reply retries.
-    patient = (f"ip saddr {host.dns_ip} icmp type destination-unreachable drop",) if host.dns_ip else ()
+    hide_dns_outage = (f"ip saddr {host.dns_ip} icmp type destination-unreachable drop",) if host.dns_ip else ()
     source_hooks = {
         "routed-sources": "type filter hook prerouting priority -149;",
         "tunnel-sources": "type filter hook input priority -1;",
@@ -138,9 +137,11 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
             "type filter hook prerouting priority -150;", ('iifname != "lo" ip daddr 127.0.0.0/8 drop',)
         ),
         # Of type nat, because those see a connection's first packet alone.
-        "mesh-egress": FixedChain("type nat hook prerouting priority -103;", (f"{of_the_mesh} ip saddr vmap @egress",)),
+        "mesh-egress": FixedChain(
+            "type nat hook prerouting priority -103;", (f"{mesh_inbound} ip saddr vmap @egress",)
+        ),
         "mesh-ingress": FixedChain(
-            "type nat hook prerouting priority -102;", (f"{of_the_mesh} ip daddr vmap @ingress",)
+            "type nat hook prerouting priority -102;", (f"{mesh_inbound} ip daddr vmap @ingress",)
         ),
         "prerouting": FixedChain("type nat hook prerouting priority -100;", translate),
         "output": FixedChain("type nat hook output priority -100;", translate),
@@ -183,7 +184,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                 "ip daddr @balancers reject with icmp type port-unreachable",
             ),
         ),
-        "host-output": FixedChain("type filter hook output priority 0;", (*patient, "jump refuse")),
+        "host-output": FixedChain("type filter hook output priority 0;", (*hide_dns_outage, "jump refuse")),
         "postrouting": FixedChain(
             "type nat hook postrouting priority 100;",
             (
@@ -212,7 +213,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
 
 
 def _answered_by_ipvs(host: HostNetwork) -> tuple[Rule, ...]:
-    """All ClusterIPs are the host's then: what no virtual server takes must not reach the host's own servers."""
+    """Reject ClusterIP traffic without a virtual server. With IPVS it would otherwise reach the host's own servers."""
     others = f"ip daddr {host.service_cidr}" + (f" ip daddr != {host.dns_ip}" if host.dns_ip else "")
     return (
         "ip daddr . meta l4proto . th dport @virtual accept",
@@ -222,7 +223,7 @@ def _answered_by_ipvs(host: HostNetwork) -> tuple[Rule, ...]:
 
 
 def _passed_on_by_ipvs() -> dict[str, FixedChain]:
-    """NetworkPolicies for pods' packets that IPVS passes on: they leave the host as its own do, and are not forwarded."""
+    """Return chains that enforce NetworkPolicies on IPVS traffic, which passes the output hook instead of forward."""
     start = (
         "ct state established,related accept",
         "fib saddr type local accept",
@@ -284,24 +285,24 @@ class Nftables:
         self._run("\n".join(commands) + "\n")
 
     def list_table(self, table: str = TABLE) -> list[dict[str, Any]]:
-        """The objects of one of our tables as libnftables writes them in JSON; empty when there is none."""
+        """Return the objects of one of our tables as libnftables writes them in JSON; empty when there is none."""
         try:
             return self._list(f"table {table}", OUTPUT_NUMERIC)
         except NftError:
             return []
 
-    def list_objects(self, what: str) -> list[dict[str, Any]]:
-        """The JSON of `nft list WHAT`, without the elements of named sets, which may be long ban lists.
+    def list_objects(self, selector: str) -> list[dict[str, Any]]:
+        """Return the JSON of `nft list SELECTOR`, without the elements of named sets, which may be long ban lists.
 
         Raises:
             NftError: there is no such object.
         """
-        return self._list(what, OUTPUT_TERSE)
+        return self._list(selector, OUTPUT_TERSE)
 
-    def _list(self, what: str, flags: int) -> list[dict[str, Any]]:
+    def _list(self, selector: str, flags: int) -> list[dict[str, Any]]:
         self._library.nft_ctx_output_set_flags(self._context, OUTPUT_JSON | flags)
         try:
-            output = self._run(f"list {what}\n")
+            output = self._run(f"list {selector}\n")
         finally:
             self._library.nft_ctx_output_set_flags(self._context, 0)
         return json.loads(output)["nftables"]
@@ -339,7 +340,7 @@ def parse_generation(message: bytes) -> int:
 
 
 def _first_error(errors: bytes) -> str:
-    """The first of the library's messages, without the commands it echoes (they can be a megabyte long)."""
+    """Return the first of the library's messages, without the commands it echoes (they can be a megabyte long)."""
     line = errors.decode(errors="replace").partition("\n")[0]
     return line[:300] or "no error message"
 
@@ -348,7 +349,7 @@ def _first_error(errors: bytes) -> str:
 
 
 def rebuild_commands(host: HostNetwork, pod_cidr: str, services: RuleTable) -> list[str]:
-    """One transaction that replaces the table, whatever is there, by what should be."""
+    """Return one transaction that replaces the whole table with the desired rules."""
     lines = [f"add table {TABLE}", f"delete table {TABLE}", f"add table {TABLE}"]
     lines += ["add " + definition.format(table=TABLE) for definition in CONTAINERS.values()]
     for name, chain in fixed_chains(host, pod_cidr).items():
@@ -367,7 +368,7 @@ class TableContent:
 
 
 def expected_content(host: HostNetwork, pod_cidr: str, services: RuleTable) -> TableContent:
-    """What the kernel should have."""
+    """Return the table content that the kernel should have."""
     rules = {name: chain.rules for name, chain in fixed_chains(host, pod_cidr).items()} | services.chains
     return TableContent(
         {name: tuple(fingerprint(line) for line in lines) for name, lines in rules.items()},
@@ -377,7 +378,7 @@ def expected_content(host: HostNetwork, pod_cidr: str, services: RuleTable) -> T
 
 
 def content_of(objects: Iterable[Mapping[str, Any]]) -> TableContent:
-    """What the kernel has, from `Nftables.list_table`."""
+    """Parse the kernel's table content from the result of `Nftables.list_table`."""
     chains: dict[str, list[str]] = {}
     elements: dict[Element, str] = {}
     sets: set[str] = set()
@@ -389,7 +390,7 @@ def content_of(objects: Iterable[Mapping[str, Any]]) -> TableContent:
         elif container := entry.get("map") or entry.get("set"):
             name = container["name"]
             sets.add(name)
-            if not name.startswith(AFFINITY_SET_PREFIX):  # those are the kernel's to fill
+            if not name.startswith(AFFINITY_SET_PREFIX):  # the kernel fills affinity sets
                 for element in container.get("elem", ()):
                     key, value = element if "map" in entry else (element, None)
                     elements[name, _key(key)] = f"goto {value['goto']['target']}" if value and "goto" in value else ""
@@ -429,7 +430,7 @@ class TableSyncer:
             self._generation = after
 
     def sync(self, services: RuleTable, *, trusting: bool = True) -> bool:
-        """Compare if others wrote (always, when not `trusting`), and rebuild what differs; return whether it did.
+        """Rebuild the table if it differs, and return whether it did. With `trusting`, check only after foreign writes.
 
         Raises:
             NftError: the rebuilding was refused.

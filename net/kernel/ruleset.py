@@ -1,7 +1,7 @@
 """Rules of nftables as data, grouped by owner, and the commands that lead from one state to another.
 
-What one Service, one pod's host ports or one network policy needs is a `Rules`: chains, sets and elements. `RuleTable` holds the
-present ones by owner and returns, for the new rules of some owners, the one transaction that changes just what differs.
+A `Rules` holds the chains, sets and elements of one owner: a Service, a pod's host ports or a NetworkPolicy.
+`RuleTable` holds the current rules of all owners, and computes the transaction for each change.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ NAME_LIMIT = 100  # characters of a chain's name; libnftables allows 128
 PROTOCOLS = {"TCP": 6, "UDP": 17, "SCTP": 132}
 NAMES = {number: name.lower() for name, number in PROTOCOLS.items()}
 
-_STRANGE = re.compile(r"[^A-Za-z0-9/_.-]")  # what no identifier of nftables may hold, and no valid object's name does
+_INVALID_CHARACTER = re.compile(r"[^A-Za-z0-9/_.-]")  # in nftables identifiers; valid object names have none
 
 Element = tuple[str, str]  # a map or set of the table, and a key in it
 Rule = str
@@ -44,20 +44,20 @@ NO_RULES = Rules()
 
 
 def any_link(names: Iterable[str]) -> str:
-    """The operand of `iifname` or `oifname` that matches these links."""
+    """Return the operand of `iifname` or `oifname` that matches these links."""
     return "{ " + ", ".join(f'"{name}"' for name in names) + " }"
 
 
 def any_range(cidrs: Sequence[str]) -> str:
-    """The operand of `ip saddr` or `ip daddr` that matches these ranges."""
+    """Return the operand of `ip saddr` or `ip daddr` that matches these ranges."""
     return cidrs[0] if len(cidrs) == 1 else "{ " + ", ".join(cidrs) + " }"
 
 
 def unique_name(prefix: str, *parts: object) -> str:
-    """A name that people can read and that stays unique when cut."""
+    """Return a name that people can read and that stays unique when cut."""
     text = "/".join(str(part) for part in parts)
     digest = hashlib.sha256(text.encode()).hexdigest()[:8]
-    return f"{prefix}-{_STRANGE.sub('_', text[:NAME_LIMIT])}-{digest}"
+    return f"{prefix}-{_INVALID_CHARACTER.sub('_', text[:NAME_LIMIT])}-{digest}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,8 +66,8 @@ class Change:
 
     Attributes:
         commands: for nftables.
-        dropped: the endpoints that nobody sends to any more.
-        opened: where clients may send to from now on: protocol, address ("": any of the host's) and port.
+        dropped: the endpoints that no rule routes to any more.
+        opened: the newly served destinations: protocol, address ("": any of the host's) and port.
     """
 
     commands: tuple[str, ...]
@@ -78,9 +78,9 @@ class Change:
 class RuleTable:
     """The rules of all owners.
 
-    Two may claim one key (an external address given twice, a ClusterIP moving between objects in one view); the first by
-    name has it, and when that one goes the next takes over. `commands` writes what differs; by default in nftables'
-    syntax.
+    Two owners may claim one key (a duplicate external address, or a ClusterIP that moves between Services in one view).
+    The first owner by name wins, and the next takes over when it is removed. `commands` turns a `Delta` into commands,
+    by default in nftables' syntax.
     """
 
     def __init__(self, commands: Callable[[Delta], tuple[str, ...]] | None = None) -> None:
@@ -109,7 +109,7 @@ class RuleTable:
         return owners[min(owners)]
 
     def everything(self) -> tuple[str, ...]:
-        """The commands that put all of it into an empty table."""
+        """Return the commands that put all of it into an empty table."""
         return self._commands(Delta(added_sets=self.sets, written=self.chains, added=self.elements))
 
     def __contains__(self, key: str) -> bool:
@@ -142,25 +142,25 @@ class RuleTable:
                 del self._rules[key]
             else:
                 self._rules[key] = new
-        for element, was in before.items():
-            now = self._winner(element) if element in self._owners else None
-            if was == now:
+        for element, old_value in before.items():
+            new_value = self._winner(element) if element in self._owners else None
+            if old_value == new_value:
                 continue
-            if was is not None:
-                delta.removed[element] = was
-            if now is not None:
-                delta.added[element] = now
+            if old_value is not None:
+                delta.removed[element] = old_value
+            if new_value is not None:
+                delta.added[element] = new_value
         dropped = {target for target in dropped if self._senders[target] <= 0}
         for target in dropped:
             del self._senders[target]
-        return Change(self._commands(delta), frozenset(dropped), frozenset(_doors(delta.added)))
+        return Change(self._commands(delta), frozenset(dropped), frozenset(_destinations(delta.added)))
 
     def endpoints(self, protocols: Collection[int]) -> frozenset[tuple[int, str, int]]:
-        """Everything that packets of these protocols are sent to."""
+        """Return all endpoints of these protocols."""
         return frozenset(target for target in self._senders if target[0] in protocols)
 
 
-def _doors(elements: Iterable[Element]) -> Iterator[tuple[int, str, int]]:
+def _destinations(elements: Iterable[Element]) -> Iterator[tuple[int, str, int]]:
     for container, key in elements:
         if container in ("services", "hostports"):
             address, protocol, port = key.split(" . ")
@@ -195,7 +195,7 @@ def _compare(old: Rules, new: Rules, delta: Delta) -> None:
 
 
 def nft_commands(delta: Delta) -> tuple[str, ...]:
-    """In an order in which nothing is deleted while it is in use, nor used before it is there."""
+    """Return a delta's commands, ordered so that nothing is deleted while in use or used before it exists."""
     lines: list[str] = [_elements("delete", removed) for removed in _grouped(delta.removed, values=False)]
     for name in (*delta.written, *delta.removed_chains):
         lines += [f"add chain {TABLE} {name}", f"flush chain {TABLE} {name}"]
@@ -221,5 +221,5 @@ def _elements(verb: str, group: tuple[str, list[str]]) -> str:
 
 
 def fingerprint(rule: Rule) -> str:
-    """What a rule carries as its comment, so that the kernel's rules can be compared with ours without parsing them."""
+    """Return the hash that a rule has as its comment, so that the kernel's rules can be compared without parsing."""
     return hashlib.sha256(rule.encode()).hexdigest()[:12]

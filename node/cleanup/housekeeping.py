@@ -1,7 +1,7 @@
 """Removes orphans: containers, namespaces, links and directories that no pod of this node accounts for.
 
-Such things are left by an agent that was killed between two steps, and by what could not be removed when its pod ended.
-What cannot be removed now does not block the rest: it is tried again with the next round.
+Orphans remain when an agent is killed between two steps, or when a pod's cleanup fails. A failed removal does not block
+the others, and is retried in the next round.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from node.pods.podworkers import PodWorkers
 log = logging.getLogger(__name__)
 
 PERIOD_S = 60.0
-REMOVAL_TIMEOUT_S = 60.0  # for one thing to go: what hangs is left to the next round
+REMOVAL_TIMEOUT_S = 60.0  # for each removal; one that hangs is retried in the next round
 
 
 class Housekeeping:
-    """`ask` requests a round, as after each sync; otherwise rounds run periodically."""
+    """Removes orphans periodically, and whenever `wake` is called."""
 
     def __init__(self, host: PodHost, workers: PodWorkers, network: Networking) -> None:
         self._host = host
@@ -46,12 +46,14 @@ class Housekeeping:
                 await self.clean()
 
     async def clean(self) -> None:
-        """One round. Nothing that fails in it is raised."""
+        """Run one round. Failed removals are logged, not raised."""
         host, runtime = self._host, self._host.runtime
         for container in await runtime.containers():
             if container.key.pod_uid not in self._workers:
-                what = f"container {container.id[:12]} of unknown pod {container.key.namespace}/{container.key.pod}"
-                await _try_removal(what, self._remove(container.id))
+                description = (
+                    f"container {container.id[:12]} of unknown pod {container.key.namespace}/{container.key.pod}"
+                )
+                await _try_removal(description, self._remove(container.id))
         for uid in await runtime.sandboxes():
             if uid not in self._workers:
                 await _try_removal(f"the sandbox of unknown pod {uid}", runtime.remove_sandbox(uid))
@@ -73,12 +75,12 @@ class Housekeeping:
             self._host.checkpoint.remove(uid)
 
 
-async def _try_removal(what: str, removal: Awaitable[object], *, quiet: bool = False) -> None:
+async def _try_removal(description: str, removal: Awaitable[object], *, quiet: bool = False) -> None:
     try:
         async with asyncio.timeout(REMOVAL_TIMEOUT_S):
             await removal
     except Exception as error:
-        log.warning("cannot remove %s, will retry: %s", what, error)
+        log.warning("cannot remove %s, will retry: %s", description, error)
     else:
         if not quiet:
-            log.info("removed %s", what)
+            log.info("removed %s", description)

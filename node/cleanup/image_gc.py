@@ -1,9 +1,9 @@
 """Image garbage collection: removes unused images when the disk fills up.
 
-An image is in use while a container here was made from it or a pod assigned here names it. The one that has been out of
-use for longest goes first, and none that came a moment ago: the pod that it was pulled for may not be known yet. The disk
-is measured again after each removal: what an image frees cannot be known beforehand, since images share layers. What was
-used when is remembered only as long as the agent runs; after a restart all images count as just used, and stay a while.
+An image is in use while a container on this node was created from it or an assigned pod names it. The least recently
+used image is removed first. Recently pulled images are spared, because their pod may not be known yet. Images share
+layers, so the disk is measured again after each removal. Usage times are kept only in memory: after a restart, all
+images count as just used.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class ImageUse:
         self._last = {name: now if name in in_use else self._last.get(name, now) for name in present}
 
     def removable(self, now: float) -> list[str]:
-        """Images that may go, the longest unused first."""
+        """Return the images that may be removed, least recently used first."""
         old = [(last, name) for name, last in self._last.items() if now - last >= MIN_AGE_S]
         return [name for _, name in sorted(old)]
 
@@ -103,7 +103,7 @@ class ImageCollector:
         return self._disk - self._free() > share * self._disk
 
     async def _in_use(self) -> set[str]:
-        """Of containers that are here, and of pods that are assigned."""
+        """Return the images of this node's containers and assigned pods."""
         used = {container.image for container in await self._runtime.containers()}
         for pod in self._assignments.pods.values():
             named = [container.image for container in (*pod.spec.init_containers, *pod.spec.containers)]

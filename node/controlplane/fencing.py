@@ -1,9 +1,9 @@
 """Decides which pods a node must stop when it is cut off from the control plane, and when.
 
-Most run on while the control plane is away: running twice for a while does them no harm, or the control plane does not
-replace them before it hears from their node (`control/controllers/nodes/nodelifecycle.py`). A pod whose annotation asks for
-fencing by lease is replaced without confirmation from its node, so the node must have stopped it by then: it holds a
-lease, which every acknowledged heartbeat renews.
+Most pods keep running while the control plane is unreachable: either a temporary duplicate is harmless, or the control
+plane does not replace them until it hears from their node (`control/controllers/nodes/nodelifecycle.py`). A pod that is
+annotated for fencing by lease is replaced without confirmation, so its node must have stopped it by then. The node
+holds a lease, which every acknowledged heartbeat renews.
 
 The control plane deletes such a pod when no heartbeat came for the lease, a margin, and the time that the pod tolerates the taint
 `node.kubernetes.io/unreachable:NoExecute`. The agent stops the same pod *before* that: the lease and the tolerated time
@@ -41,8 +41,8 @@ class Terms:
 
     Attributes:
         acknowledged: when the last acknowledged heartbeat was sent, on the monotonic clock.
-        lease_s: how long that counts; 0: no control plane ever counted on this node.
-        everyone: the last leader, of an older version, counts on every pod being stopped.
+        lease_s: the lease duration; 0 if the node has never had a session.
+        everyone: fence all pods, as a leader of an older version expects.
     """
 
     acknowledged: float
@@ -66,14 +66,14 @@ def tolerated_seconds(tolerations: Iterable[Toleration]) -> float:
 
 
 def deadline(pod: Pod, terms: Terms) -> float:
-    """The monotonic time at which a pod must be stopped; infinity: never."""
+    """Return the monotonic time at which a pod must be stopped; infinity: never."""
     if terms.lease_s <= 0 or not (terms.everyone or fenced_by_lease(pod)):
         return math.inf
     return terms.acknowledged + terms.lease_s + tolerated_seconds(pod.spec.tolerations)
 
 
 def fence(pods: Mapping[str, Pod], terms: Terms, now: float) -> list[Fence]:
-    """The pods (by uid) that must be stopped now."""
+    """Return the pods (by uid) that must be stopped now."""
     return [
         Fence(
             uid,
@@ -86,5 +86,5 @@ def fence(pods: Mapping[str, Pod], terms: Terms, now: float) -> list[Fence]:
 
 
 def next_deadline(pods: Iterable[Pod], terms: Terms) -> float:
-    """The earliest deadline of all; infinity when there is none."""
+    """Return the earliest deadline of all; infinity when there is none."""
     return min((deadline(pod, terms) for pod in pods), default=math.inf)

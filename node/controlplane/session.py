@@ -7,11 +7,10 @@ Within a session one task writes and one reads. Heartbeats go out every `heartbe
 leader that acknowledges none for a few of them is given up, because a connection may look alive long after its other
 end is gone.
 
-The leader sends the list of members at the start of a session and whenever it changes; the addresses that the agent was
-started with stay behind those, as a last resort. So an agent follows a control plane all of whose members are replaced, one
-by one.
+The leader sends the list of members at the start of a session and whenever it changes. The addresses that the agent was
+started with remain as a last resort. So an agent stays connected even if all members are replaced one by one.
 
-When all agents lose their sessions at once, each waits for a part of the time that the leader named to spread them over.
+After losing a session, an agent waits for a random part of an interval that the leader sets, to spread out reconnections.
 
 The lease counts from the moment a heartbeat was *sent* that was acknowledged later (see `node.controlplane.fencing`).
 """
@@ -42,9 +41,9 @@ from steersman_common.clusteridentity import FOREIGN_CLUSTER
 log = logging.getLogger(__name__)
 
 LEADER_KEY = "steersman-leader"
-LATE_SHARE = 0.75  # of the time between two heartbeats: an agent that wakes so much too late was not listening
+LATE_SHARE = 0.75  # of the heartbeat period: waking this much too late means that the agent itself was stalled
 SILENT_HEARTBEATS = 5.0  # unacknowledged ones after which a session is given up
-SILENT_SHARE = 0.625  # of the lease after which it is given up anyway: another must begin in the rest
+SILENT_SHARE = 0.625  # of the lease: give up by then at the latest, to leave time for a new session
 FOREIGN_LOG_PERIOD_S = 60.0  # the error about a different cluster is repeated, so that it stays at the end of the log
 WELCOME_TIMEOUT_S = 15.0  # a leader that all agents connect to at once needs time
 
@@ -63,11 +62,11 @@ class Lease:
         return Terms(self.acknowledged, self.lease_s, self.everyone)
 
     def sent(self, sequence: int, at: float) -> None:
-        """A heartbeat goes out."""
+        """Record when a heartbeat was sent."""
         self._sent.append((sequence, at))
 
     def confirm(self, sequence: int) -> float | None:
-        """A heartbeat was acknowledged; return when it was sent, None for one that is not waited for."""
+        """Record an acknowledgement. Return when that heartbeat was sent, or None if it was not pending."""
         at = None
         while self._sent and self._sent[0][0] <= sequence:
             at = self._sent.popleft()[1]
@@ -76,7 +75,7 @@ class Lease:
         return at
 
     def forget(self) -> None:
-        """The session is over: nothing that is under way will be acknowledged."""
+        """Drop the pending heartbeats of a session that has ended."""
         self._sent.clear()
 
 
@@ -94,7 +93,7 @@ class Handler(Protocol):
 
 
 class Outbox:
-    """What waits to be sent in the present session. Heartbeats overtake: they are few, small and urgent."""
+    """The current session's send queue. Urgent messages (heartbeats) are sent first."""
 
     def __init__(self) -> None:
         self._urgent: deque[node_pb2.AgentMessage] = deque()
@@ -145,13 +144,13 @@ class ControlPlane:
         self.ca_pem = b""
         self.revoked = False
         self.had_session = False
-        self._given = tuple(members)
+        self._initial_members = tuple(members)
         self.lease = lease
         self.connected = False
         self.channel: grpc.aio.Channel | None = None
         self._search = Search(connect, clock, entropy, sleep)
         self._entropy = entropy
-        self._spread_s = 0.0  # of the agents of this cluster, when all lose their sessions at once
+        self._spread_s = 0.0  # the interval over which agents spread their reconnections
         self._metrics = metrics
         self._clock = clock
         self._sleep = sleep
@@ -169,9 +168,9 @@ class ControlPlane:
         return True
 
     def learn(self, members: Sequence[str]) -> None:
-        """Dial these from now on; an empty list changes nothing."""
+        """Update the member addresses. An empty list is ignored."""
         if members:
-            self.members = list(dict.fromkeys((*members, *self._given)))
+            self.members = list(dict.fromkeys((*members, *self._initial_members)))
             self.on_members(members)
 
     def credentials_changed(self) -> None:
@@ -200,7 +199,7 @@ class ControlPlane:
             await self._search.end()
 
     async def dial(self) -> tuple[str, grpc.aio.Channel]:
-        """The member to ask next, and its channel."""
+        """Return the member to ask next, and its channel."""
         return await self._search.next(self.members, self._spread_s / 10)
 
     async def _session(self, target: str, channel: grpc.aio.Channel, handler: Handler) -> tuple[bool, str, str, float]:
@@ -280,22 +279,22 @@ class ControlPlane:
 
     async def _heartbeats(self, outbox: Outbox) -> None:
         """Send heartbeats; TimeoutError when the leader says nothing for too long."""
-        began = due = wakes = self._clock.monotonic()
+        began = due = wake_at = self._clock.monotonic()
         while True:
             now, period = self._clock.monotonic(), self._period_s
-            if now - wakes > LATE_SHARE * period:
-                began = now  # this agent did not get its turn: that is not the leader's silence
+            if now - wake_at > LATE_SHARE * period:
+                began = now  # the agent was stalled, so do not blame the leader for the silence
             last_message = max(self._last_message, began)  # a slow leader is not a silent one
-            given_up = last_message + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
-            if now >= given_up:
+            deadline = last_message + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
+            if now >= deadline:
                 raise TimeoutError(f"no message from the leader for {now - last_message:.1f} s")
-            if max(now, wakes) >= due:
+            if max(now, wake_at) >= due:
                 due = now + period
                 self._sequence += 1
                 self.lease.sent(self._sequence, now)
                 outbox.put(node_pb2.AgentMessage(heartbeat=node_pb2.Heartbeat(sequence=self._sequence)), urgent=True)
-            wakes = min(due, given_up)
-            await self._sleep(wakes - now)
+            wake_at = min(due, deadline)
+            await self._sleep(wake_at - now)
 
     def unpack(self, packed: bytes, handler: Handler) -> None:
         """Deliver changes that the leader compressed once for all nodes."""

@@ -1,8 +1,8 @@
 """Keeps routes that Envoy rejects from affecting the others. A host here is one rule's part of a host (`hosts`).
 
-Envoy takes a table of routes whole or not at all. When it refuses one, the hosts that changed since the last table that
-it took are to blame: they are offered again by halves until one alone is found, which stays as it was until it changes.
-All others are served within a few rounds.
+Envoy accepts or rejects a route table as a whole. After a rejection, the hosts that changed since the last accepted
+table are bisected until the bad host is found. That host keeps its old version until it changes again. All other hosts
+are served within a few rounds.
 """
 
 from __future__ import annotations
@@ -21,38 +21,38 @@ class Trials(Generic[H]):
     def __init__(self, on_refusal: OnRefusal) -> None:
         self._on_refusal = on_refusal
         self._offers: dict[str, dict[str, Mapping[str, H]]] = {}  # table -> version -> hosts
-        self._taken: dict[str, Mapping[str, H]] = {}  # table -> the hosts that Envoy has
+        self._accepted: dict[str, Mapping[str, H]] = {}  # table -> the hosts that Envoy has
         self._waiting: dict[str, set[str]] = {}
         self._refused: dict[str, H] = {}
 
     def choose(self, table: str, hosts: Mapping[str, H]) -> dict[str, H]:
-        """What to offer of a table: in the place of a refused host, and of one that waits, what Envoy has of it."""
-        taken, waiting = self._taken.get(table, {}), self._waiting.get(table, ())
+        """Return the hosts to offer. A rejected or deferred host is replaced by its last accepted version."""
+        accepted, waiting = self._accepted.get(table, {}), self._waiting.get(table, ())
         chosen = {}
         for key, host in hosts.items():
             held_back = key in waiting or self._refused.get(key) is host
-            offered = taken.get(key) if held_back else host
+            offered = accepted.get(key) if held_back else host
             if offered is not None:
                 chosen[key] = offered
         return chosen
 
     def offer(self, table: str, version: str, hosts: Mapping[str, H]) -> None:
-        """Note what a version of a table is made of."""
+        """Record the hosts in a version of a table."""
         offers = self._offers.setdefault(table, {})
         offers[version] = hosts
         while len(offers) > MAX_PENDING_OFFERS:
             del offers[next(iter(offers))]
 
     def answer(self, table: str, version: str, reason: str) -> bool:
-        """Envoy took a version, or refused it for a reason; return whether there is something else to offer."""
+        """Process an ACK, or a NACK with its `reason`. Return whether the table should be offered again."""
         offered = self._offers.get(table, {}).get(version)
         if offered is None:
             return False
         if not reason:
-            self._taken[table] = offered
+            self._accepted[table] = offered
             return bool(self._waiting.pop(table, None))
-        taken = self._taken.get(table, {})
-        changed = [key for key, host in offered.items() if taken.get(key) is not host]
+        accepted = self._accepted.get(table, {})
+        changed = [key for key, host in offered.items() if accepted.get(key) is not host]
         if not changed:
             self._on_refusal(table, reason)
             return False

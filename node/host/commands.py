@@ -7,16 +7,16 @@ from collections.abc import Container
 
 
 def run(*command: str, ends: Container[int] = (0,)) -> str:
-    """What a program prints; it may take as long as it needs. `ends` are the exit codes of success.
+    """Run a program without a time limit and return its output. `ends` are the exit codes that mean success.
 
     Raises:
-        OSError: it is not there, or failed; with the program's error message.
+        OSError: the program is not installed, or failed. The message includes its error output.
     """
     try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     except FileNotFoundError:
         raise FileNotFoundError(f"the program {command[0]} is not installed on this host") from None
-    if done.returncode not in ends:
-        output = " ".join((done.stderr or done.stdout).split())
-        raise OSError(f"{command[0]}: {output.removeprefix(f'{command[0]}: ') or f'exit code {done.returncode}'}")
-    return done.stdout
+    if result.returncode not in ends:
+        output = " ".join((result.stderr or result.stdout).split())
+        raise OSError(f"{command[0]}: {output.removeprefix(f'{command[0]}: ') or f'exit code {result.returncode}'}")
+    return result.stdout

@@ -27,7 +27,7 @@ FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
 
 
 def render(readings: Readings) -> str:
-    """The page."""
+    """Render the series in Prometheus' text format."""
     page = Page(FAMILIES)
     node = readings.node.cgroup
     page.add("node_cpu_usage_seconds_total", "", node.cpu_ns / 1e9)
@@ -35,16 +35,16 @@ def render(readings: Readings) -> str:
     page.add("node_swap_usage_bytes", "", node.swap)
     for pod in readings.pods:
         of_pod = {"namespace": pod.namespace, "pod": pod.name}
-        plain = labels(of_pod)
-        page.add("pod_cpu_usage_seconds_total", plain, pod.cgroup.cpu_ns / 1e9)
-        page.add("pod_memory_working_set_bytes", plain, pod.cgroup.working_set)
-        page.add("pod_swap_usage_bytes", plain, pod.cgroup.swap)
+        pod_labels = labels(of_pod)
+        page.add("pod_cpu_usage_seconds_total", pod_labels, pod.cgroup.cpu_ns / 1e9)
+        page.add("pod_memory_working_set_bytes", pod_labels, pod.cgroup.working_set)
+        page.add("pod_swap_usage_bytes", pod_labels, pod.cgroup.swap)
         for container in pod.containers:
-            inner = labels({"container": container.name, **of_pod})
-            page.add("container_cpu_usage_seconds_total", inner, container.cgroup.cpu_ns / 1e9)
-            page.add("container_memory_working_set_bytes", inner, container.cgroup.working_set)
-            page.add("container_swap_usage_bytes", inner, container.cgroup.swap)
-            page.add("container_start_time_seconds", inner, container.container.started_at.timestamp())
+            container_labels = labels({"container": container.name, **of_pod})
+            page.add("container_cpu_usage_seconds_total", container_labels, container.cgroup.cpu_ns / 1e9)
+            page.add("container_memory_working_set_bytes", container_labels, container.cgroup.working_set)
+            page.add("container_swap_usage_bytes", container_labels, container.cgroup.swap)
+            page.add("container_start_time_seconds", container_labels, container.container.started_at.timestamp())
     page.add("resource_scrape_error", "", 0)
     page.add("scrape_error", "", 0)
     return page.text()

@@ -16,7 +16,7 @@ Amounts = Mapping[str, ResourceRequirements]  # by container
 
 
 def amounts(pod: Pod) -> dict[str, ResourceRequirements]:
-    """What a pod's containers ask for and are limited to."""
+    """Return the requests and limits of each container."""
     return {container.name: container.resources for container in (*pod.spec.init_containers, *pod.spec.containers)}
 
 
@@ -30,12 +30,12 @@ def record_initial_amounts(pod: Pod, local: PodLocal) -> None:
 
 
 def allocated_pod(pod: Pod, local: PodLocal) -> Pod:
-    """The pod with the amounts that the node has allocated to it."""
+    """Return the pod with the amounts that the node has allocated to it."""
     return _with_amounts(pod, local.allocated, local.allocated_pod_level)
 
 
 def applied_pod(pod: Pod, local: PodLocal) -> Pod:
-    """The pod with the amounts that its cgroups have."""
+    """Return the pod with the amounts that its cgroups have."""
     return _with_amounts(pod, _applied(local), local.applied_pod_level)
 
 
@@ -47,15 +47,15 @@ def _applied(local: PodLocal) -> Amounts:
     return {container.name: container.applied for container in _running(local) if container.applied}
 
 
-def _with_amounts(pod: Pod, given: Amounts, pod_level: ResourceRequirements | None) -> Pod:
-    """The pod with these amounts instead of its own."""
+def _with_amounts(pod: Pod, overrides: Amounts, pod_level: ResourceRequirements | None) -> Pod:
+    """Return the pod with these amounts instead of its own."""
     pod_level = pod_level or pod.spec.resources
-    if pod_level == pod.spec.resources and all(given.get(name, own) == own for name, own in amounts(pod).items()):
+    if pod_level == pod.spec.resources and all(overrides.get(name, own) == own for name, own in amounts(pod).items()):
         return pod
 
     def changed(containers: Iterable[Container]) -> tuple[Container, ...]:
         return tuple(
-            replace(container, resources=given.get(container.name, container.resources)) for container in containers
+            replace(container, resources=overrides.get(container.name, container.resources)) for container in containers
         )
 
     spec = pod.spec
@@ -71,7 +71,7 @@ def _with_amounts(pod: Pod, given: Amounts, pod_level: ResourceRequirements | No
 
 
 def bounds(pod: Pod, local: PodLocal) -> rt.Resources:
-    """What all containers of a pod may use together while some still run with what they had before."""
+    """Return the pod's cgroup limits during a resize: large enough for both the old and the new resources."""
     applied = _applied(local)
     pod_levels = (local.applied_pod_level, *(container.applied_pod_level for container in _running(local)))
     return reduce(larger, (pod_resources(_with_amounts(pod, applied, old)) for old in pod_levels), pod_resources(pod))

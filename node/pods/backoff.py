@@ -14,7 +14,7 @@ RESET_AFTER_S = 600.0  # twice the cap, as the kubelet's
 
 
 def restart_delay(crashes: int) -> float:
-    """Seconds between an end and the next start, after `crashes` ends in a row."""
+    """Return the seconds between an exit and the next start, after `crashes` consecutive exits."""
     return 0.0 if crashes <= 1 else min(CAP_S, FIRST_S * 2.0 ** min(crashes - 2, 16))
 
 
@@ -26,18 +26,18 @@ def retry_delay(failures: int) -> float:
 def setup_delay(failures: int) -> float:
     """Seconds before a sandbox, a volume or a container's configuration is tried again.
 
-    Shorter than a pull's: nobody else's service is asked, and what is missing usually comes soon.
+    This is shorter than for a pull: no external service is involved, and a missing object usually arrives soon.
     """
     return min(20.0, 0.5 * 2.0 ** min(max(failures, 1) - 1, 16))
 
 
 def crashes_after(crashes: int, ran_s: float) -> int:
-    """The count of ends in a row after an instance that ran for `ran_s` ended."""
+    """Return the new count of consecutive exits, after an instance exits that ran for `ran_s`."""
     return 1 if ran_s >= RESET_AFTER_S else crashes + 1
 
 
 def rule_action(container: Container, exit_code: int) -> str:
-    """The action of the container's first restart rule that matches the exit code, or "" (KEP-5307)."""
+    """Return the action of the container's first restart rule that matches the exit code, or "" (KEP-5307)."""
     for rule in container.restart_policy_rules:
         codes = rule.exit_codes
         if codes is not None and (exit_code in codes.values) == (codes.operator == "In"):
@@ -46,6 +46,6 @@ def rule_action(container: Container, exit_code: int) -> str:
 
 
 def restarts(container: Container, pod_policy: str, exit_code: int) -> bool:
-    """Whether another instance follows: by the container's own rules and policy, else by its pod's."""
+    """Whether a container is restarted, according to its own rules and policy or else its pod's policy."""
     policy = container.restart_policy or pod_policy
     return bool(rule_action(container, exit_code)) or policy == "Always" or (policy == "OnFailure" and exit_code != 0)

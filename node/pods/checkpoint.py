@@ -6,8 +6,8 @@ in the runtime or the kernel belongs to a record, or to nobody and is cleaned up
 and are not synced to the disk: a record has to survive the agent, not the host, since a host that lost power lost its
 containers too. A record that cannot be read (a torn disk) counts as absent.
 
-A full disk stops no pod: changes to a running one are written when there is room (`keep`), and only a pod that needs
-an address waits.
+A full disk stops no running pod: its record is written once there is space again (`keep`). Only a pod that needs an
+address has to wait.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class NetworkRecord(Struct, frozen=True):
 
 
 class Checkpoint:
-    """The records below one directory: `pods/<uid>/record.json`, beside which a pod's volumes and files lie."""
+    """Stores each pod's record as `pods/<uid>/record.json`, beside the pod's volumes and files."""
 
     def __init__(self, root: Path) -> None:
         self._root = root / "pods"
@@ -68,11 +68,11 @@ class Checkpoint:
         self._unsaved: dict[str, tuple[bytes, PodLocal]] = {}
 
     def directory(self, uid: str) -> Path:
-        """The directory for all of one pod's files."""
+        """Return the directory for all of one pod's files."""
         return self._root / uid
 
     def directories(self) -> list[str]:
-        """The uids that have a directory, with a readable record or without."""
+        """Return the uids that have a directory, with a readable record or without."""
         return sorted(entry.name for entry in self._root.iterdir() if entry.is_dir())
 
     def load(self) -> dict[str, PodRecord]:
@@ -90,13 +90,13 @@ class Checkpoint:
         return records
 
     def keep(self, document: bytes, local: PodLocal) -> str:
-        """Write a pod's record; return why that failed, if it did. `retry` then writes the pod's latest state."""
+        """Write a pod's record, or queue it for `retry`. Return the error of the first failure in a row, else ""."""
         try:
             self.save(document, local)
         except OSError as error:
-            known = local.uid in self._unsaved
+            already_reported = local.uid in self._unsaved
             self._unsaved[local.uid] = document, local
-            return "" if known else str(error)
+            return "" if already_reported else str(error)
         return ""
 
     def retry(self) -> None:
@@ -120,12 +120,12 @@ class Checkpoint:
         shutil.rmtree(directory, ignore_errors=True)
 
     def save_lease(self, lease: LeaseRecord) -> None:
-        """Keep the lease. One that cannot be kept ends early for the next agent, never late."""
+        """Save the lease. If that fails, the next agent's lease expires early, never late."""
         with suppress(OSError):
             write_atomically(self._lease, msgspec.json.encode(lease), 0o600)
 
     def load_lease(self, boot_id: str) -> LeaseRecord | None:
-        """The lease that the agent held when it ended; None when it is of another boot, whose pods are gone."""
+        """Return the lease that the agent held when it ended; None when it is of another boot, whose pods are gone."""
         try:
             lease = msgspec.json.decode(self._lease.read_bytes(), type=LeaseRecord)
         except (OSError, msgspec.MsgspecError):
@@ -133,7 +133,7 @@ class Checkpoint:
         return lease if lease.boot_id == boot_id else None
 
     def save_network(self, facts: NetworkRecord) -> None:
-        """Save the network settings, if there is room."""
+        """Save the network settings. A failure is only logged."""
         try:
             write_atomically(self._network, msgspec.json.encode(facts), 0o600)
         except OSError as error:

@@ -26,14 +26,14 @@ class ExitWatch:
         stream = self._runtime.events()
         for container in await self._runtime.containers():
             if container.exit is not None:
-                self._note(container)
+                self._record_exit(container)
         return stream
 
     async def follow(self, stream: AsyncIterator[RuntimeEvent]) -> None:
         """Process the runtime's events until cancelled."""
         async for event in stream:
             if isinstance(event, Exited):
-                self._note(event.container)
+                self._record_exit(event.container)
             else:
                 self.connected = event.connected
                 log.log(
@@ -43,7 +43,7 @@ class ExitWatch:
                 )
                 self.on_connection(event.connected)
 
-    def _note(self, container: Container) -> None:
+    def _record_exit(self, container: Container) -> None:
         if container.exit is None or container.id in self._ended:
             return
         self._ended[container.id] = container.exit
@@ -52,7 +52,7 @@ class ExitWatch:
             waiter.set_result(container.exit)
 
     async def wait(self, container_id: str) -> Exit:
-        """How a container ended, once it has."""
+        """Wait for a container to exit, and return its exit status."""
         ended = self._ended.get(container_id)
         if ended is not None:
             return ended
@@ -62,12 +62,12 @@ class ExitWatch:
         return await asyncio.shield(waiter)
 
     def forget(self, container_id: str) -> None:
-        """The container was removed: its exit was recorded."""
+        """Drop the exit of a removed container."""
         self._ended.pop(container_id, None)
         self._waiting.pop(container_id, None)
 
     async def remove(self, container_id: str) -> None:
-        """Remove a container from the runtime and forget its exit; a runtime that is away is asked again by the sweep."""
+        """Remove a container and forget its exit. A failure is logged and left to the periodic cleanup."""
         try:
             await self._runtime.remove(container_id)
         except RuntimeFailure as error:

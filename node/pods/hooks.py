@@ -8,7 +8,7 @@ from steersman.types.core import LifecycleHandler
 
 
 async def run_hook(handler: LifecycleHandler, target: probes.Target, host: PodHost) -> probes.ProbeResult:
-    """Do what a hook says; it has no time limit of its own."""
+    """Run a lifecycle hook, without a time limit."""
     if handler.sleep is not None:
         await host.sleep(float(handler.sleep.get("seconds", 0)))
         return probes.ProbeResult(True)

@@ -43,7 +43,7 @@ class Addresses(Protocol):
     """The addresses of this node's range."""
 
     def allocate(self, uid: str) -> str:
-        """The pod's address, the same when it has one. Raises NoAddressError."""
+        """Return the pod's address, the same when it has one. Raises NoAddressError."""
         ...
 
     def release(self, uid: str) -> None: ...
@@ -55,7 +55,7 @@ class NoAddressError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class NodeFacts:
-    """What does not change while the agent runs."""
+    """The node's properties that are fixed while the agent runs."""
 
     name: str
     ip: str
@@ -72,7 +72,7 @@ class NodeFacts:
 
 @dataclass(slots=True)
 class ClusterFacts:
-    """What the control plane sends at the start of a session; kept over restarts."""
+    """The cluster's settings, sent at the start of each session and saved across restarts."""
 
     dns_ip: str = ""
     cluster_domain: str = "cluster.local"
@@ -83,11 +83,11 @@ class ClusterFacts:
 class PodHost:
     """The node as one pod sees it.
 
-    `report(uid, urgent)` signals that a pod's state changed; urgent changes are those that somebody waits for.
-    `starts` bounds how many sandboxes and containers are being started at once, `pulls` how many images are fetched.
-    `set_ups` bounds how many of those that wait for a start are sandboxes. So when many pods start, the first ones run
-    before the last have their mounts, all of which runc copies and reads at each start. What waits for a disk goes
-    through `in_thread`: one that hangs must block this pod alone.
+    `report(uid, urgent)` signals that a pod's state changed. A change is urgent if a client may be waiting for it.
+    `starts` limits concurrent sandbox and container starts, and `pulls` limits concurrent image pulls.
+    `set_ups` limits the sandboxes in the queue for `starts`. In a burst, the first pods then run before the last pods
+    have created their mounts, all of which runc copies and reads at each start. Disk access goes through `in_thread`,
+    so that a hanging disk blocks only one pod.
     """
 
     node: NodeFacts
@@ -109,7 +109,7 @@ class PodHost:
     sleep: Callable[[float], Awaitable[None]] = field(default=asyncio.sleep)
     tokens: ServiceAccountTokens | None = None  # None: pods get none
     devices: DeviceAllocator | None = None  # None: containers get none
-    in_thread: InThread = field(default=in_thread)  # for what waits for disks
+    in_thread: InThread = field(default=in_thread)
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)
     rejections: Rejections = field(default_factory=Rejections)
@@ -117,13 +117,13 @@ class PodHost:
     shutting_down: bool = False
 
     def surroundings(self, ip: str, uid: str = "") -> Surroundings:
-        """What the containers of the pod with this address may refer to; with `uid`, also its volumes."""
+        """Return the objects and values that a pod's spec may refer to. With `uid`, include the pod's tokens."""
         return Surroundings(
             config_maps=self.assignments.config_maps,
             secrets=self.assignments.secrets,
             claims=self.assignments.claims,
             persistent_volumes=self.assignments.volumes,
-            services=dict(self.assignments.services),  # a thread goes through them
+            services=dict(self.assignments.services),  # copied, because a thread iterates over it
             allocatable=self.node.allocatable,
             pod_ip=ip,
             host_ip=self.node.ip,

@@ -1,8 +1,7 @@
 """Schedules the probes of one running container, and acts on a result once it reaches its threshold.
 
-The startup probe goes first and alone; once it succeeded (or without one, at once) liveness and readiness begin.
-Readiness begins as not ready, or true at once when there is no such probe; liveness begins as healthy. An agent that was
-restarted goes on with what was established before.
+The startup probe runs first. Liveness and readiness probes begin when it succeeds, or immediately if there is none.
+A container starts as live, and as not ready if it has a readiness probe. A restarted agent keeps the previous results.
 """
 
 from __future__ import annotations
@@ -28,13 +27,13 @@ class Threshold:
     def __init__(self, probe: Probe) -> None:
         self._needed = {True: max(1, probe.success_threshold), False: max(1, probe.failure_threshold)}
         self._last: bool | None = None
-        self._run = 0
+        self._streak = 0
 
     def count(self, *, ok: bool) -> bool | None:
-        """The verdict that this outcome establishes, or None while too few agree."""
-        self._run = self._run + 1 if ok == self._last else 1
+        """Return the verdict that this outcome establishes, or None while too few agree."""
+        self._streak = self._streak + 1 if ok == self._last else 1
         self._last = ok
-        return ok if self._run >= self._needed[ok] else None
+        return ok if self._streak >= self._needed[ok] else None
 
 
 class ProbeListener(Protocol):
@@ -105,13 +104,13 @@ class Prober:
         while True:
             began = self._host.clock.monotonic()
             outcome = await probes.check(probe, self._target)
-            taken = self._host.clock.monotonic() - began
-            self._listener.probed(kind, outcome, taken)
+            elapsed_s = self._host.clock.monotonic() - began
+            self._listener.probed(kind, outcome, elapsed_s)
             if outcome.unknown:  # nothing was learnt of the container
                 await self._host.sleep(max(1, probe.period_seconds))
                 continue
             verdict = threshold.count(ok=outcome.ok)
-            if verdict is not None and self._act(kind, probe, verdict=verdict):
+            if verdict is not None and self._apply_verdict(kind, probe, verdict=verdict):
                 return
             await self._host.sleep(max(1, probe.period_seconds))
 
@@ -130,8 +129,8 @@ class Prober:
                 self._listener.changed()
             await self._host.sleep(tracker.pause)
 
-    def _act(self, kind: str, probe: Probe, *, verdict: bool) -> bool:
-        """Do what a verdict leads to; True when this probe has finished for good."""
+    def _apply_verdict(self, kind: str, probe: Probe, *, verdict: bool) -> bool:
+        """Apply a verdict. Return True if this probe should stop running."""
         if kind == READINESS:
             if verdict != self._local.ready:
                 self._local.ready = verdict

@@ -32,10 +32,10 @@ USER_AGENT = "kube-probe/1.37"  # what servers exempt from authentication and lo
 
 @dataclass(frozen=True, slots=True)
 class ProbeResult:
-    """How one probe went; `message` says why it failed, or, with `warning`, what to look at though it did not.
+    """The result of one probe. `message` explains a failure or a `warning`.
 
-    `unknown`: it could not be made (no such command in the image, a runtime that is away), which says nothing of the container.
-    `unreachable`: no connection could be made.
+    `unknown` means that the probe could not run (a missing command, an unavailable runtime), which says nothing about
+    the container's health. `unreachable` means that the connection failed.
     """
 
     ok: bool
@@ -46,7 +46,7 @@ class ProbeResult:
 
     @property
     def name(self) -> str:
-        """Kubernetes' word for it."""
+        """The result's name in Kubernetes."""
         return "unknown" if self.unknown else "success" if self.ok else "failure"
 
 
@@ -71,7 +71,7 @@ class Fallback(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where a probe goes."""
+    """The container to probe."""
 
     runtime: Runtime
     container: Container
@@ -81,7 +81,7 @@ class Target:
 
 
 def port_number(container: Container, port: IntOrString) -> int:
-    """A port by number or by the name that the container gives it.
+    """Return a port by number or by the name that the container gives it.
 
     Raises:
         ValueError: the container names no such port.
@@ -101,7 +101,7 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
     for _ in range(TRIES):
         try:
             outcome = await _with_fallback(partial(_check, probe), probe, target)
-        except Exception as error:  # the next probe must come all the same
+        except Exception as error:  # probing must continue
             log.exception("cannot run a probe of container %s", target.container.name)
             outcome = ProbeResult(False, str(error) or type(error).__name__, unknown=True)
         if not outcome.unknown:
@@ -111,7 +111,7 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
 
 async def notify(hook: Action, target: Target) -> ProbeResult:
     """Perform a hook's action, without a time limit. An HTTP server may respond with any status."""
-    return await _with_fallback(partial(_act, hook, any_answer=True), hook, target)
+    return await _with_fallback(partial(_run_action, hook, any_status=True), hook, target)
 
 
 async def _with_fallback(
@@ -128,7 +128,7 @@ async def _with_fallback(
 
 
 def _port_at_pod_ip(action: Action, container: Container) -> int | None:
-    """The port that an action connects to, unless the action names its own host."""
+    """Return the port that an action connects to, unless the action names its own host."""
     if isinstance(action, Probe) and action.grpc is not None:
         return action.grpc.port
     request = action.http_get or action.tcp_socket
@@ -142,7 +142,7 @@ async def _check(probe: Probe, target: Target) -> ProbeResult:
         async with asyncio.timeout(max(1, probe.timeout_seconds)):
             if probe.grpc is not None:
                 return await _grpc(probe.grpc, target.address)
-            return await _act(probe, target)
+            return await _run_action(probe, target)
     except TimeoutError:
         if probe.exec is not None:
             return ProbeResult(
@@ -151,16 +151,16 @@ async def _check(probe: Probe, target: Target) -> ProbeResult:
         return ProbeResult(False, "context deadline exceeded (probe timed out while awaiting an answer)")
 
 
-async def _act(action: Action, target: Target, *, any_answer: bool = False) -> ProbeResult:
-    """Perform what a probe or a hook asks for, without a time limit of its own.
+async def _run_action(action: Action, target: Target, *, any_status: bool = False) -> ProbeResult:
+    """Run the action of a probe or hook, without a time limit.
 
-    With `any_answer` an HTTP server need only respond, with any status: a hook is a notification, not a check.
+    With `any_status`, every HTTP response is a success: a hook is a notification, not a check.
     """
     try:
         if action.exec is not None:
             return await _exec(action.exec.command, target)
         if action.http_get is not None:
-            return await _http(action.http_get, target, any_answer=any_answer)
+            return await _http(action.http_get, target, any_status=any_status)
         if action.tcp_socket is not None:
             port = port_number(target.container, action.tcp_socket.port)
             return await _tcp(action.tcp_socket.host or target.address, port)
@@ -216,35 +216,35 @@ def _unverified() -> ssl.SSLContext:
 
 
 @dataclass(frozen=True, slots=True)
-class _Answer:
-    """What a server said; of a redirect also where it leads, and its text."""
+class _Response:
+    """An HTTP status and, for a redirect, its location and body."""
 
     status: int
     location: str = ""
     body: str = ""
 
 
-async def _http(action: HTTPGetAction, target: Target, *, any_answer: bool) -> ProbeResult:
+async def _http(action: HTTPGetAction, target: Target, *, any_status: bool) -> ProbeResult:
     """Ask a server. Redirects are followed on the same host; one to another host counts as success, with a warning."""
     server = joined(action.host or target.address, port_number(target.container, action.port))
     url = f"{action.scheme.lower()}://{server}/{action.path.removeprefix('/')}"
     headers = {header.name.lower(): header.value for header in action.http_headers}
     for _ in range(MAX_REDIRECTS):
         try:
-            answer = await _get(url, headers)
+            response = await _get(url, headers)
         except (OSError, EOFError, ValueError) as error:
             return ProbeResult(False, f'Get "{url}": {error}', unreachable=isinstance(error, _DialError))
-        if not 300 <= answer.status < 400:
-            well = any_answer or 200 <= answer.status < 300
-            return ProbeResult(well, f"HTTP probe failed with statuscode: {answer.status}")
-        onward = urljoin(url, answer.location)
-        if not answer.location or urlsplit(onward).hostname != urlsplit(url).hostname:
-            return ProbeResult(True, f"Probe terminated redirects, Response body: {answer.body}", warning=True)
-        url = onward
+        if not 300 <= response.status < 400:
+            succeeded = any_status or 200 <= response.status < 300
+            return ProbeResult(succeeded, f"HTTP probe failed with statuscode: {response.status}")
+        next_url = urljoin(url, response.location)
+        if not response.location or urlsplit(next_url).hostname != urlsplit(url).hostname:
+            return ProbeResult(True, f"Probe terminated redirects, Response body: {response.body}", warning=True)
+        url = next_url
     return ProbeResult(False, f'Get "{url}": stopped after {MAX_REDIRECTS} redirects')
 
 
-async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
+async def _get(url: str, headers: Mapping[str, str]) -> _Response:
     """One request. Raises OSError, ValueError and EOFError with a message that says why there was no answer."""
     parts = urlsplit(url)
     secure = parts.scheme == "https"
@@ -253,22 +253,27 @@ async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
         reader, writer = await asyncio.open_connection(host, port, ssl=_unverified() if secure else None)
     except OSError as error:
         raise _DialError(_dial_error(host, port, error)) from error
-    own = {"host": parts.netloc, "user-agent": USER_AGENT, "accept": "*/*", "connection": "close"}
+    default_headers = {"host": parts.netloc, "user-agent": USER_AGENT, "accept": "*/*", "connection": "close"}
     target = f"{parts.path or '/'}?{parts.query}" if parts.query else parts.path or "/"
-    lines = [f"GET {target} HTTP/1.1", *(f"{name}: {value}" for name, value in {**own, **headers}.items()), "", ""]
+    lines = [
+        f"GET {target} HTTP/1.1",
+        *(f"{name}: {value}" for name, value in {**default_headers, **headers}.items()),
+        "",
+        "",
+    ]
     try:
         writer.write("\r\n".join(lines).encode())
         words = (await reader.readline()).split(None, 2)
         if len(words) < 2 or not words[0].startswith(b"HTTP/") or not words[1].isdigit():
             raise EOFError("EOF")
         status = int(words[1])
-        return await _redirect(status, reader) if 300 <= status < 400 else _Answer(status)
+        return await _redirect(status, reader) if 300 <= status < 400 else _Response(status)
     finally:
         writer.close()
 
 
-async def _redirect(status: int, reader: asyncio.StreamReader) -> _Answer:
-    """The rest of a redirect response."""
+async def _redirect(status: int, reader: asyncio.StreamReader) -> _Response:
+    """Read the headers and body of a redirect response."""
     location, length = "", MAX_BODY
     while line := (await reader.readline()).strip():
         name, _, value = line.decode("latin-1").partition(":")
@@ -280,7 +285,7 @@ async def _redirect(status: int, reader: asyncio.StreamReader) -> _Answer:
         body = await reader.readexactly(length)
     except asyncio.IncompleteReadError as error:
         body = error.partial
-    return _Answer(status, location, body.decode("utf-8", "replace"))
+    return _Response(status, location, body.decode("utf-8", "replace"))
 
 
 async def _grpc(action: GRPCAction, address: str) -> ProbeResult:
@@ -291,11 +296,11 @@ async def _grpc(action: GRPCAction, address: str) -> ProbeResult:
         f"{address}:{action.port}", options=[("grpc.enable_http_proxy", 0)]
     ) as channel:
         try:
-            answer = await health_pb2_grpc.HealthStub(channel).Check(
+            response = await health_pb2_grpc.HealthStub(channel).Check(
                 health_pb2.HealthCheckRequest(service=action.service)
             )
         except grpc.aio.AioRpcError as error:
             unreachable = error.code() == grpc.StatusCode.UNAVAILABLE
             return ProbeResult(False, f"rpc error: {error.code().name}: {error.details()}", unreachable=unreachable)
-    status = health_pb2.HealthCheckResponse.ServingStatus.Name(answer.status)
+    status = health_pb2.HealthCheckResponse.ServingStatus.Name(response.status)
     return ProbeResult(status == "SERVING", f"service unhealthy (responded with {status!r})")

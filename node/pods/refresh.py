@@ -10,7 +10,7 @@ from node.pods.context import PodContext, Spawn, Stopping
 
 
 class Refresh:
-    """`ask` whenever something changed that the pod's volumes may show."""
+    """Refreshes one pod's volumes. Call `ask` after a change to anything that they may project."""
 
     def __init__(self, pod: PodContext, spawn: Spawn) -> None:
         self._pod = pod

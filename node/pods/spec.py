@@ -26,22 +26,22 @@ from steersman_common.containeroptions import NO_OPTIONS, ContainerOptions, opti
 
 
 def key_of(pod: Pod, container: str, attempt: int) -> rt.ContainerKey:
-    """The name of an instance in the runtime."""
+    """Return the name of an instance in the runtime."""
     return rt.ContainerKey(pod.uid, pod.namespace, pod.name, container, attempt)
 
 
 def log_file(host: PodHost, key: rt.ContainerKey) -> Path:
-    """Where an instance's output is kept."""
+    """Return the path of an instance's log file."""
     return rt.log_directory(host.node.logs_root, key) / f"{key.attempt}.log"
 
 
 def message_file(host: PodHost, key: rt.ContainerKey) -> Path:
-    """The file behind an instance's terminationMessagePath."""
+    """Return the file behind an instance's terminationMessagePath."""
     return host.checkpoint.directory(key.pod_uid) / "containers" / key.container / f"{key.attempt}-termination-log"
 
 
 def options_for(pod: Pod, container: Container) -> ContainerOptions:
-    """The Docker settings that apply to a container. Raises ConfigError."""
+    """Return the Docker settings that apply to a container. Raises ConfigError."""
     try:
         return options_of(pod) if any(own.name == container.name for own in pod.spec.containers) else NO_OPTIONS
     except ValueError as error:
@@ -51,10 +51,10 @@ def options_for(pod: Pod, container: Container) -> ContainerOptions:
 def container_spec(
     host: PodHost, pod: Pod, local: PodLocal, sandbox: rt.Sandbox, container: Container, attempt: int, image: rt.Image
 ) -> rt.ContainerSpec:
-    """The instance `attempt` of a container, its files made.
+    """Build the spec for one attempt of a container, and create the files that it mounts.
 
     Raises:
-        ConfigError, VolumeError: something that the container names is not there.
+        ConfigError, VolumeError: an object or volume that the container refers to is missing.
     """
     around = host.surroundings(host.node.ip if pod.spec.host_network else local.ip)
     variables = environment(pod, container, around)
@@ -104,7 +104,7 @@ def image_volume_warning(pod: Pod, container: Container, spec: rt.ContainerSpec)
 
 
 def _fillable(pod: Pod, container: Container, options: ContainerOptions) -> tuple[str, ...]:
-    """The mount paths of `options.fill` that are a whole emptyDir or writable claim.
+    """Return the mount paths of `options.fill` that are a whole emptyDir or writable claim.
 
     Filling creates files that root owns, so a container that may not run as the host's root gets none.
     """
@@ -124,14 +124,14 @@ def _fillable(pod: Pod, container: Container, options: ContainerOptions) -> tupl
 
 
 def _own_files(host: PodHost, container: Container, key: rt.ContainerKey) -> list[rt.Mount]:
-    """/etc/hosts and similar files, and the file for the termination message; what the pod mounts itself goes first."""
+    """Return the mounts for the /etc files and the termination message. A volume mount overrides an /etc file."""
     directory = host.checkpoint.directory(key.pod_uid)
     taken = {mount.mount_path.rstrip("/") for mount in container.volume_mounts}
     files = [("hosts", "/etc/hosts"), ("resolv.conf", "/etc/resolv.conf"), ("hostname", "/etc/hostname")]
     mounts = [
-        rt.Mount(str(directory / name), where, relabel=True)
-        for name, where in files
-        if where not in taken and (directory / name).exists()
+        rt.Mount(str(directory / name), destination, relabel=True)
+        for name, destination in files
+        if destination not in taken and (directory / name).exists()
     ]
     if container.termination_message_path:
         path = message_file(host, key)
@@ -143,28 +143,36 @@ def _own_files(host: PodHost, container: Container, key: rt.ContainerKey) -> lis
 
 
 def security(pod: Pod, container: Container, *, confine_by_default: bool = False) -> rt.Security:
-    """The container's security context over the pod's. With `confine_by_default`, unset profiles are RuntimeDefault."""
-    whole, own = pod.spec.security_context or PodSecurityContext(), container.security_context or SecurityContext()
-    capabilities = own.capabilities or Capabilities()
+    """Return the container's security context over the pod's. With `confine_by_default`, unset profiles are
+    RuntimeDefault.
+    """
+    pod_context, context = (
+        pod.spec.security_context or PodSecurityContext(),
+        container.security_context or SecurityContext(),
+    )
+    capabilities = context.capabilities or Capabilities()
     default = "RuntimeDefault" if confine_by_default else "Unconfined"
-    seccomp = own.seccomp_profile or whole.seccomp_profile or SeccompProfile(default)
-    apparmor = own.app_armor_profile or whole.app_armor_profile or AppArmorProfile(default)
-    options = own.se_linux_options or whole.se_linux_options or SELinuxOptions()
+    seccomp = context.seccomp_profile or pod_context.seccomp_profile or SeccompProfile(default)
+    apparmor = context.app_armor_profile or pod_context.app_armor_profile or AppArmorProfile(default)
+    options = context.se_linux_options or pod_context.se_linux_options or SELinuxOptions()
     label = (options.user, options.role, options.type, options.level)
     return rt.Security(
-        run_as_user=own.run_as_user if own.run_as_user is not None else whole.run_as_user,
-        run_as_group=own.run_as_group if own.run_as_group is not None else whole.run_as_group,
-        run_as_non_root=bool(own.run_as_non_root if own.run_as_non_root is not None else whole.run_as_non_root),
-        supplemental_groups=whole.supplemental_groups + ((whole.fs_group,) if whole.fs_group is not None else ()),
-        image_groups=whole.supplemental_groups_policy != "Strict",
-        privileged=own.privileged,
-        allow_privilege_escalation=own.allow_privilege_escalation is not False,
-        read_only_root=own.read_only_root_filesystem,
+        run_as_user=context.run_as_user if context.run_as_user is not None else pod_context.run_as_user,
+        run_as_group=context.run_as_group if context.run_as_group is not None else pod_context.run_as_group,
+        run_as_non_root=bool(
+            context.run_as_non_root if context.run_as_non_root is not None else pod_context.run_as_non_root
+        ),
+        supplemental_groups=pod_context.supplemental_groups
+        + ((pod_context.fs_group,) if pod_context.fs_group is not None else ()),
+        image_groups=pod_context.supplemental_groups_policy != "Strict",
+        privileged=context.privileged,
+        allow_privilege_escalation=context.allow_privilege_escalation is not False,
+        read_only_root=context.read_only_root_filesystem,
         add_capabilities=capabilities.add,
         drop_capabilities=capabilities.drop,
         seccomp=seccomp.type,
         seccomp_file=seccomp.localhost_profile,
-        unmasked_proc=own.proc_mount == "Unmasked",
+        unmasked_proc=context.proc_mount == "Unmasked",
         apparmor=apparmor.type,
         apparmor_profile=apparmor.localhost_profile,
         selinux=label if any(label) else None,

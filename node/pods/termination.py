@@ -18,7 +18,7 @@ KEPT_LOGS = 2  # instances whose logs are kept: the present one and the one befo
 
 
 def message(host: PodHost, container: Container, key: rt.ContainerKey, ended: rt.Exit) -> str:
-    """The end of what the container wrote to its termination file, or the end of its log when it asks for that."""
+    """Return the tail of the termination message file or, with FallbackToLogsOnError, of a failed container's log."""
     text = b""
     with suppress(OSError):
         text = message_file(host, key).read_bytes()[-MAX_MESSAGE:]
@@ -39,7 +39,7 @@ def forget_old_logs(host: PodHost, key: rt.ContainerKey) -> None:
 
 
 def _log_tail(path: Path) -> bytes:
-    """The last lines of a log file in the CRI's form, without their times."""
+    """Return the last lines of a log file in the CRI's form, without their times."""
     try:
         with path.open("rb") as file:
             file.seek(0, 2)

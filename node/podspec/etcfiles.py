@@ -18,21 +18,21 @@ KERNEL_NAME_MAX = 64  # of a kernel's host name
 
 
 def hostname(pod: Pod) -> str:
-    """The pod's host name: what the spec says, or the pod's name, cut to what the kernel allows."""
+    """Return the pod's host name: from its spec, or else its name, truncated to one DNS label."""
     if pod.spec.hostname_override:
         return pod.spec.hostname_override
     return (pod.spec.hostname or pod.name)[:HOSTNAME_MAX].rstrip("-.")
 
 
 def fqdn(pod: Pod, cluster_domain: str) -> str:
-    """The pod's full name under its subdomain, or "" when it has none."""
+    """Return the pod's full name under its subdomain, or "" when it has none."""
     if not pod.spec.subdomain or pod.spec.hostname_override:
         return ""
     return f"{hostname(pod)}.{pod.spec.subdomain}.{pod.namespace}.svc.{cluster_domain}"
 
 
 def kernel_name(pod: Pod, cluster_domain: str, node: str) -> str:
-    """What `hostname` prints in the pod: its full name, if it asks for that; in the host's network, the node's."""
+    """Return what `hostname` prints in the pod: the FQDN with setHostnameAsFQDN, or the node's name with hostNetwork."""
     if pod.spec.host_network:
         return node
     return (fqdn(pod, cluster_domain) if pod.spec.set_hostname_as_fqdn else "") or hostname(pod)
@@ -60,7 +60,7 @@ def host_network_hosts(pod: Pod, of_host: str) -> str:
 
 
 def extra_hosts(pod: Pod, node_ip: str) -> str:
-    """The lines that the pod's container options add to /etc/hosts."""
+    """Return the lines that the pod's container options add to /etc/hosts."""
     entries = valid_options_of(pod).hosts
     return "".join(f"{node_ip if address == HOST_GATEWAY else address}\t{name}\n" for name, address in entries)
 

@@ -141,16 +141,16 @@ class EvictionManager:
     async def _evict(self, worker: PodWorker, shortage: Shortage, used: int) -> None:
         pod, resource, clock = worker.pod, shortage.resource, self._host.clock
 
-        def shown(amount: int) -> str:
+        def render(amount: int) -> str:
             return quantity.render(resource, amount) if resource in (MEMORY, STORAGE) else str(amount)
 
         message = (
             f"{LOW_ON_RESOURCE}: {resource}. "
-            f"Threshold quantity: {shown(shortage.threshold)}, available: {shown(shortage.reading.available)}. "
+            f"Threshold quantity: {render(shortage.threshold)}, available: {render(shortage.reading.available)}. "
         )
         if used > (requested := ranking.request(pod, resource)):
             message += (
-                f"Pod {pod.name} was using {shown(used)}, request is {shown(requested)}, "
+                f"Pod {pod.name} was using {render(used)}, request is {render(requested)}, "
                 f"has larger consumption of {resource}. "
             )
         soft_grace = min(self._settings.max_pod_grace_s, pod.spec.termination_grace_period_seconds)

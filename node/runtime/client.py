@@ -32,7 +32,7 @@ SNAPSHOTTER = "overlayfs"
 RUNTIME = "io.containerd.runc.v2"
 CALL_S = 30.0  # deadline of one call; starting a container on a busy host can take seconds, more means a hang
 
-# What containerd says then: it had ended; its socket went while another was to take its place (two); it ended over the start.
+# containerd's errors when a shim has exited, is being replaced, or exits during a container's start.
 SHIM_EXIT_MESSAGES = (
     "ttrpc: closed",
     "dial unix",
@@ -75,16 +75,16 @@ class Containerd:
         self.version = version_pb2_grpc.VersionStub(self._channel)
 
     def leased(self, lease: str) -> tuple[tuple[str, str], ...]:
-        """Metadata that puts what a call makes under a lease."""
+        """Return call metadata that adds the created resources to a lease."""
         return (*self.metadata, ("containerd-lease", lease))
 
     async def read_content(self, digest: str) -> bytes:
-        """A manifest or a configuration from the content store."""
+        """Return a manifest or a configuration from the content store."""
         parts = self.content.Read(content_pb2.ReadContentRequest(digest=digest), metadata=self.metadata, timeout=CALL_S)
         return b"".join([part.data async for part in parts])
 
     def process(self) -> int:
-        """The process that serves the socket, which starts the containers; 0 when that cannot be seen."""
+        """Return the pid of the process that serves the socket, or 0 if it is not visible."""
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as connection:
             connection.connect(self.socket)
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
@@ -96,36 +96,36 @@ class Containerd:
 
 
 def wrap(type_url: str, value: bytes) -> any_pb2.Any:
-    """An Any with containerd's own type urls, which have no host part."""
+    """Return an Any with containerd's own type urls, which have no host part."""
     return any_pb2.Any(type_url=type_url, value=value)
 
 
-def failure(error: grpc.aio.AioRpcError, reason: str, doing: str) -> RuntimeFailure:
-    """What a failed call means."""
-    words = error.details() or error.code().name
+def failure(error: grpc.aio.AioRpcError, reason: str, operation: str) -> RuntimeFailure:
+    """Convert a gRPC error to a RuntimeFailure."""
+    details = error.details() or error.code().name
     if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
-        return RuntimeFailure(RUNTIME_UNAVAILABLE, f"{doing}: containerd is not responding: {words}")
-    return RuntimeFailure(reason, f"{doing}: {words}")
+        return RuntimeFailure(RUNTIME_UNAVAILABLE, f"{operation}: containerd is not responding: {details}")
+    return RuntimeFailure(reason, f"{operation}: {details}")
 
 
 def is_shim_exit(error: BaseException) -> bool:
     """Whether a start failed because the shim that should have taken it was ending."""
-    return isinstance(error, RuntimeFailure) and any(words in str(error) for words in SHIM_EXIT_MESSAGES)
+    return isinstance(error, RuntimeFailure) and any(message in str(error) for message in SHIM_EXIT_MESSAGES)
 
 
 class explained(contextlib.AbstractContextManager[None]):  # noqa: N801 - reads as a phrase
     """Turns containerd's errors into RuntimeFailure."""
 
-    def __init__(self, reason: str, doing: str) -> None:
-        self._reason, self._doing = reason, doing
+    def __init__(self, reason: str, operation: str) -> None:
+        self._reason, self._operation = reason, operation
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         if isinstance(error, grpc.aio.AioRpcError):
-            raise failure(error, self._reason, self._doing) from error
+            raise failure(error, self._reason, self._operation) from error
 
 
 async def run_both(first: Coroutine[Any, Any, T], second: Coroutine[Any, Any, U]) -> tuple[T, U]:
-    """Two calls side by side; both have ended when this returns or raises."""
+    """Run two calls concurrently. Both have finished when this returns or raises."""
     results = await asyncio.gather(first, second, return_exceptions=True)
     for result in results:
         if isinstance(result, BaseException):

@@ -6,13 +6,13 @@ The life of a container
 
 A **sandbox** is a pod's namespaces, kept by bind mounts, with nothing running in it. A **container** is one attempt at
 running one container of a pod: it runs once, exits once, and a restart is a new one with the next attempt number. Its
-id is a function of (pod uid, name, attempt), so repeating a start after a crash finds the first one's container.
+id's prefix is derived from (pod uid, name, attempt), so a start that is repeated after a crash finds the same container.
 
 Promises
 --------
-- Neither the end of the agent nor that of containerd ends a container, and no line of its output is lost meanwhile.
-- Every exit is reported, by exactly one `Exited` event to each subscriber that was there, and by `containers()` to all
-  others until `remove`: also one that happened while nobody watched.
+- Containers survive restarts of the agent and of containerd, and no output is lost meanwhile.
+- Every exit is reported by exactly one `Exited` event to each current subscriber, and by `containers()` until `remove`.
+  This includes exits while the agent was not running.
 - When an exit is reported the container's output is complete in its log file, and its processes are gone.
 - Every failure is a `RuntimeFailure` whose `reason` is the one that Kubernetes shows ("ErrImagePull", …) and whose
   message holds the original error (the registry's, runc's).
@@ -62,7 +62,7 @@ CREATE_CONTAINER_CONFIG_ERROR = "CreateContainerConfigError"  # the spec and the
 CREATE_CONTAINER_ERROR = "CreateContainerError"
 RUN_CONTAINER_ERROR = "RunContainerError"  # runc refused: no such file, permission denied, …
 RUNTIME_UNAVAILABLE = "RuntimeUnavailable"  # containerd does not answer
-RESIZE_ERROR = "ResizeError"  # what runs cannot be given other amounts
+RESIZE_ERROR = "ResizeError"  # an in-place resize failed
 
 
 # --- images -------------------------------------------------------------------------------------------------------
@@ -118,7 +118,7 @@ class Image:
     user: str = ""  # "", "1000", "www-data", "1000:1000"
     stop_signal: str = ""
     chain_id: str = ""  # the snapshot that holds the unpacked layers
-    volumes: tuple[str, ...] = ()  # directories that it wants outside the container's own layer
+    volumes: tuple[str, ...] = ()  # its VOLUME directories
     warning: str = field(default="", compare=False)  # from a pull, for the pod's events
     grants: tuple[str, ...] = field(default=(), compare=False)  # see `images.access`
     parts: frozenset[str] = field(default=frozenset(), compare=False)  # digests of its blobs, and its chain IDs
@@ -150,7 +150,7 @@ class SandboxSpec:
     runtime: str = ""  # the handler of its RuntimeClass; "": the node's default
     shm_bytes: int = 64 << 20  # size of /dev/shm, Docker's default
     sysctls: tuple[tuple[str, str], ...] = ()  # parameters of these namespaces: names with dots, and values
-    resources: Resources | None = None  # what its containers may use together; None: no bounds of the pod's own
+    resources: Resources | None = None  # the pod's cgroup limits; None: no pod-level limits
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +166,7 @@ class Sandbox:
     share_pid: bool = False
     runtime: str = ""
     userns: str = ""
-    host_id: int = 0  # what user and group 0 of its user namespace are on the host
+    host_id: int = 0  # the host id of user and group 0 in its user namespace
     is_new: bool = field(default=False, compare=False)  # none of its namespaces existed before this call
 
 
@@ -185,7 +185,7 @@ class ContainerKey:
 
     @property
     def stem(self) -> str:
-        """What the id of every container that was started for this attempt begins with: 40 hexadecimal digits."""
+        """The id prefix (40 hexadecimal digits) of all containers that were started for this attempt."""
         return hashlib.sha256(f"{self.pod_uid}/{self.container}/{self.attempt}".encode()).hexdigest()[:40]
 
 
@@ -196,11 +196,9 @@ class Mount:
     source: str
     destination: str
     read_only: bool = False
-    recursive_read_only: bool = False  # what is mounted below it, too
+    recursive_read_only: bool = False  # also applies to submounts
     propagation: str = "None"
-    flags: tuple[
-        str, ...
-    ] = ()  # of its file system, which a pod with its own user namespace cannot remove: nosuid, nodev, …
+    flags: tuple[str, ...] = ()  # nosuid, nodev, …: a pod with a user namespace must keep its file system's flags
     relabel: bool = False  # whether the files belong to the pod, and so may get its SELinux label
 
 
@@ -216,7 +214,7 @@ class Device:
 
 @dataclass(frozen=True, slots=True)
 class Resources:
-    """What a container may use. CPU in thousandths of a core, memory in bytes; None = not set."""
+    """Requests and limits. CPU is in millicores and memory in bytes. None means not set."""
 
     cpu_request: int | None = None
     cpu_limit: int | None = None
@@ -349,7 +347,7 @@ class Stats:
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """What a container has written into its root file system."""
+    """The disk usage of a container's writable layer."""
 
     size_bytes: int
     inodes: int
@@ -361,12 +359,12 @@ Stream: TypeAlias = Literal["stdout", "stderr"]
 
 
 class Attachment(Protocol):
-    """The streams of a container's own process. Close it, or leave its `async with`: the process goes on."""
+    """The streams of a container's main process. Closing the attachment leaves the process running."""
 
     tty: bool  # the container has a terminal
 
     def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
-        """What it writes, as it comes; ends when both streams are closed. With a tty everything is stdout."""
+        """Yield output until both streams are closed. With a tty, everything is stdout."""
         ...
 
     async def write(self, data: bytes) -> None:
@@ -396,7 +394,7 @@ class ExecProcess(Attachment, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LogOptions:
-    """Which lines. Times are compared with each line's own."""
+    """Selects the log lines to read. `since` is compared with each line's timestamp."""
 
     follow: bool = False  # go on until the container has ended
     tail_lines: int | None = None
@@ -417,10 +415,10 @@ class LogLine:
 
 
 class Runtime(Protocol):
-    """The verbs. Every one may raise RuntimeFailure with RUNTIME_UNAVAILABLE when the runtime does not answer in time."""
+    """A container runtime. Any method may raise RuntimeFailure with RUNTIME_UNAVAILABLE after a timeout."""
 
     async def start(self) -> None:
-        """Connect, adopt what runs, collect exits that nobody saw. Waits until the runtime answers."""
+        """Connect, adopt running containers and collect missed exits. Waits until the runtime responds."""
         ...
 
     async def close(self) -> None:
@@ -449,7 +447,7 @@ class Runtime(Protocol):
         ...
 
     async def image(self, reference: str, user: ImageUser = NO_POD) -> Image | None:
-        """The image if it is here, whole and unpacked, and the pod may use it without a pull."""
+        """Return the image if it is here, whole and unpacked, and the pod may use it without a pull."""
         ...
 
     async def is_outdated(self, reference: str, user: ImageUser = NO_POD) -> bool:
@@ -461,7 +459,7 @@ class Runtime(Protocol):
     async def remove_image(self, reference: str) -> None: ...
 
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:
-        """Make a pod's namespaces with their hostname and a loopback that is up, or return those that are there."""
+        """Create a pod's namespaces, set the hostname and bring loopback up. Existing namespaces are reused."""
         ...
 
     async def show_image(self, pod_uid: str, image: Image, place: Path) -> None:
@@ -472,10 +470,10 @@ class Runtime(Protocol):
         ...
 
     async def update_sandbox(self, pod_uid: str, resources: Resources) -> None:
-        """Change what a pod's containers may use together. Never less than one of them may use alone.
+        """Change a pod's cgroup limits. They must not be lower than those of any of its containers.
 
         Raises:
-            RuntimeFailure: ResizeError, also when they hold more memory than they may from now on; then all is as it was.
+            RuntimeFailure: ResizeError, also if the memory usage exceeds the new limit. Nothing is changed then.
         """
         ...
 
@@ -484,7 +482,7 @@ class Runtime(Protocol):
         ...
 
     async def sandboxes(self) -> list[str]:
-        """The pod uids that have a sandbox, whole or in pieces."""
+        """Return the pod uids that have a sandbox, whole or in pieces."""
         ...
 
     async def start_container(self, spec: ContainerSpec) -> Container:
@@ -496,7 +494,7 @@ class Runtime(Protocol):
         ...
 
     async def update_container(self, container_id: str, resources: Resources) -> None:
-        """Change what a running container may use. Raises NotFound, and RuntimeFailure as `update_sandbox`."""
+        """Change a running container's resources. Raises NotFound, and RuntimeFailure as `update_sandbox` does."""
         ...
 
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
@@ -515,7 +513,7 @@ class Runtime(Protocol):
         ...
 
     def events(self) -> AsyncIterator[RuntimeEvent]:
-        """What happens from this call on (the subscription exists when the call returns)."""
+        """Subscribe to events. The subscription is active when this call returns."""
         ...
 
     async def exec(
@@ -534,7 +532,7 @@ class Runtime(Protocol):
         ...
 
     async def attach(self, container_id: str, *, stdin: bool = False) -> Attachment:
-        """The streams of a running container, from now on; `stdin` is ignored when it has none. Raises NotFound."""
+        """Return the streams of a running container, from now on; `stdin` is ignored when it has none. Raises NotFound."""
         ...
 
     def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:

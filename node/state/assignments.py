@@ -2,9 +2,9 @@
 
 `Assignments` is the node's copy of the objects that the gateway sends: the pods bound to it, the ConfigMaps,
 Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with
-the present state; when its last part has arrived (`synced`), whatever the agent held and was not sent is gone. Until
-then nothing is taken away, so a slow or broken first sync stops no pod. An agent that starts while the control plane is
-away goes on from what its predecessor received (`objectfiles`).
+the current state. When that is complete (`synced`), objects that were not sent are dropped. Until then they are kept, so
+a slow or broken first sync stops no pod. An agent that starts while the control plane is unavailable uses the objects
+that the previous agent cached (`objectfiles`).
 
 `plan` compares the assigned pods with the pods that run here and returns actions with reasons.
 """
@@ -60,9 +60,7 @@ KINDS: dict[str, type[KubeObject]] = {
 
 @dataclass(slots=True)
 class Difference:
-    """What one message changed: the keys of pods, ConfigMaps, Secrets and claims, whether any volume did, or what its
-    driver needs, whether the network's view did, and what the proxy is to do.
-    """
+    """The changes in one message: keys for pods, ConfigMaps, Secrets and claims, and flags for the other kinds."""
 
     pods: set[str] = field(default_factory=set)
     config_maps: set[str] = field(default_factory=set)
@@ -142,7 +140,7 @@ class Assignments:
             self.objects[kind][key] = KINDS[kind].decode(document)
 
     def begin(self) -> None:
-        """A session begins: note what arrives until it is synced."""
+        """Start a session: track the objects that arrive until it is synced."""
         self._arrived = {kind: set() for kind in KINDS}
 
     def apply(self, changes: node_pb2.Changes) -> Difference:
@@ -171,7 +169,7 @@ class Assignments:
                     continue
                 try:
                     stored[key] = kind.decode(message.json)
-                except (msgspec.MsgspecError, ValueError) as error:  # the others count all the same
+                except (msgspec.MsgspecError, ValueError) as error:  # continue with the other objects
                     log.error("cannot decode %s %s, keeping the previous version: %s", message.kind, key, error)  # noqa: TRY400
                     continue
                 if message.kind == "Pod":
@@ -195,7 +193,9 @@ class Assignments:
         return difference
 
     def _named_by_proxy(self) -> set[str]:
-        """The keys that the proxy's configuration mentions. A new leader sends those Secrets and ConfigMaps only with it."""
+        """Return the keys that the proxy's configuration mentions. A new leader sends those Secrets and ConfigMaps only
+        with it.
+        """
         documents = (*self.objects[ProxyPorts.KIND].values(), *self.objects[ProxyHost.KIND].values())
         return {key for document in documents for key in _KEY.findall(document.encode().decode())}
 
@@ -207,8 +207,9 @@ class Assignments:
             self.keep(kind, key, None)
 
     def naming(self, difference: Difference) -> list[Pod]:
-        """The pods that name a changed ConfigMap, Secret or claim; when a volume or a Secret of one changed, all that
-        have volumes of that kind.
+        """Return the pods that refer to a changed ConfigMap, Secret or claim.
+
+        If any volume or Secret changed, all pods with claims or CSI volumes are included.
         """
         if not (difference.config_maps or difference.secrets or difference.claims or difference.volumes):
             return []
@@ -218,16 +219,15 @@ class Assignments:
             if any(f"{pod.namespace}/{name}" in difference.config_maps for name in config_map_names(pod))
             or any(f"{pod.namespace}/{name}" in difference.secrets for name in secret_names(pod))
             or any(f"{pod.namespace}/{name}" in difference.claims for name in claim_names(pod))
-            or ((difference.volumes or difference.secrets) and _outlives(pod))
+            or ((difference.volumes or difference.secrets) and _has_claim_or_csi_volume(pod))
         ]
 
 
-def _outlives(pod: Pod) -> bool:
-    """Whether a pod has volumes that are more than its own files."""
+def _has_claim_or_csi_volume(pod: Pod) -> bool:
     return bool(claim_names(pod)) or any(volume.csi is not None for volume in pod.spec.volumes)
 
 
-# --- what to do ---------------------------------------------------------------------------------------------------
+# --- pod actions ---
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,7 +263,7 @@ Action = Start | Update | Kill | ReportGone
 
 
 def plan(assigned: Mapping[str, Pod], running: Collection[str], *, synced: bool) -> list[Action]:
-    """What to do so that exactly the assigned pods run.
+    """Return the actions that make exactly the assigned pods run.
 
     Args:
         assigned: the assigned pods by key.

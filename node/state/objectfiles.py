@@ -1,17 +1,16 @@
 """An on-disk cache of ConfigMaps, Secrets, Services and other objects, for an agent that starts without a control plane.
 
-Each object is a file of its own, so that a change costs as much as the object, whatever the cluster's size. They are written by a
-thread, a moment after they changed. Secrets are kept in a memory file system and never on the disk: they outlive the
-agent, not the host.
+Each object has its own file, so the cost of a change does not depend on the cluster's size. A thread writes changes
+after a short delay. Secrets are kept on a tmpfs and never on disk: they survive an agent restart, but not a reboot.
 
-    <data>/objects/<kind>/<namespace>/<name>     the JSON document; "-" for the namespace of what has none
-    <data>/objects/complete                      there is a whole state to go on from, and it is up to date
+    <data>/objects/<kind>/<namespace>/<name>     the JSON document; the namespace is "-" for cluster-scoped objects
+    <data>/objects/complete                      exists while the cache is complete and up to date
     <data>/secrets/…                             the same for Secrets
 
-Pods are not among them: their records are (`checkpoint`). What cannot be written is tried again; what cannot be read is left out.
+Pods are stored separately (`checkpoint`). Failed writes are retried, and unreadable files are skipped.
 
-What the network is made of counts only as a whole. While a full disk keeps some of it from its file, the next agent
-leaves Services and names as they are until the control plane sends everything.
+The network's objects are loaded only from a complete cache. If a full disk has prevented a write, the next agent leaves
+Service rules and DNS unchanged until the control plane has sent everything.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from steersman._files import open_atomically
 
 log = logging.getLogger(__name__)
 
-BATCH_WINDOW_S: Final = 0.5  # between a change and its writing: what changes often is written once
+BATCH_WINDOW_S: Final = 0.5  # delay before writing, so that rapid changes are written once
 RETRY_S: Final = 10.0  # after a disk refused
 SECRET: Final = "Secret"  # noqa: S105 - a kind
 NO_NAMESPACE: Final = "-"
@@ -38,22 +37,22 @@ Key = tuple[str, str]  # kind, "namespace/name"
 
 
 class ObjectFiles:
-    """`changed` takes note, `run` writes, `load` is for the next agent."""
+    """The cache. `changed` queues a change, `run` writes the queue, and `load` reads the cache at startup."""
 
     def __init__(self, data_dir: Path, sleep: Sleep = asyncio.sleep, run_in_thread: InThread = in_thread) -> None:
         self._objects, self._secrets = data_dir / "objects", data_dir / "secrets"
         self._complete = self._objects / "complete"
         self._sleep = sleep
         self._in_thread = run_in_thread
-        self._waiting: dict[Key, bytes | None] = {}
+        self._pending: dict[Key, bytes | None] = {}
         self._whole = False
         self._ready = asyncio.Event()
 
     def prepare(self) -> None:
-        """Make the directories, that of Secrets in memory; without one no Secret is kept. Raises OSError."""
-        for folder in (self._objects, self._secrets):
-            folder.mkdir(exist_ok=True)
-            folder.chmod(0o700)
+        """Create the directories and mount the tmpfs, without which Secrets are not cached. Raises OSError."""
+        for directory in (self._objects, self._secrets):
+            directory.mkdir(exist_ok=True)
+            directory.chmod(0o700)
         if not self._secrets.is_mount():
             try:
                 mounts.mount_tmpfs(self._secrets, "mode=0700")
@@ -64,24 +63,24 @@ class ObjectFiles:
                 namespace.rmdir()
 
     def load(self) -> Iterator[tuple[str, str, bytes]]:
-        """Kind, "namespace/name" and document of each object; those of the network all or none."""
+        """Yield each object's kind, key and document. Network objects are skipped unless the cache is complete."""
         whole = self._complete.exists()
-        for folder in (*self._objects.glob("*/"), self._secrets / SECRET):
-            if folder.name in NETWORK and not whole:
+        for directory in (*self._objects.glob("*/"), self._secrets / SECRET):
+            if directory.name in NETWORK and not whole:
                 continue
-            for file in folder.glob("*/*"):
+            for file in directory.glob("*/*"):
                 with suppress(OSError):
                     namespace = file.parent.name
                     key = file.name if namespace == NO_NAMESPACE else f"{namespace}/{file.name}"
-                    yield folder.name, key, file.read_bytes()
+                    yield directory.name, key, file.read_bytes()
 
     def changed(self, kind: str, key: str, document: bytes | None) -> None:
         """Record an object's new document; None: it is gone."""
-        self._waiting[kind, key] = document
+        self._pending[kind, key] = document
         self._ready.set()
 
     def synced(self) -> None:
-        """The objects received so far are the complete state."""
+        """Mark the objects received so far as the complete state."""
         self._whole = True
         self._ready.set()
 
@@ -91,12 +90,12 @@ class ObjectFiles:
             await self._ready.wait()
             await self._sleep(BATCH_WINDOW_S)
             self._ready.clear()
-            changes, self._waiting = self._waiting, {}
+            changes, self._pending = self._pending, {}
             try:
                 await self._in_thread(self._write, changes, self._whole)
             except OSError as error:
                 log.warning("cannot write the on-disk cache of API objects, will retry: %s", error)
-                self._waiting = {**changes, **self._waiting}
+                self._pending = {**changes, **self._pending}
                 with suppress(OSError):
                     await self._in_thread(self._complete.unlink)
                 await self._sleep(RETRY_S)
@@ -114,9 +113,8 @@ class ObjectFiles:
                     path.parent.rmdir()
                 continue
             path.parent.mkdir(parents=True, exist_ok=True)
-            temporary = (
-                self._secrets if kind == SECRET else self._objects
-            ) / ".new"  # outside the directories that are loaded
+            # The temporary file must be outside the directories that are loaded.
+            temporary = (self._secrets if kind == SECRET else self._objects) / ".new"
             with open_atomically(path, temporary=temporary) as file:
                 file.write(document)
         if whole:

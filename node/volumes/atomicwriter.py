@@ -19,7 +19,7 @@ DATA, DATA_NEW = "..data", "..data_tmp"
 
 
 def write_payload(directory: Path, files: Payload, version: str, group: int | None = None) -> bool:
-    """Make a directory show exactly `files`, atomically; `version` names the new data. False: it did already."""
+    """Atomically replace a directory's content with `files`, named `version`. Return False if it was already current."""
     if _current_files(directory) == {path: (file.content, _mode(file, group)) for path, file in files.items()}:
         return False
     data = directory / f"..{version}"

@@ -1,9 +1,8 @@
 """Clones volumes on this host (a claim's `dataSource`).
 
-A copy holds what the original held at one point in time: the file system of an image is frozen while it is copied, so
-its pods' writes wait until then. On disks that share blocks between files (XFS, Btrfs) that is no time at all. What has
-no file system of its own can't be frozen: directories are copied file by file, and devices as they are. So stop their
-writers before copying these.
+A clone of a disk image is a point-in-time copy: its file system is frozen during the copy, which blocks its pods'
+writes. With reflinks (XFS, Btrfs) that is nearly instant. Plain directories and block volumes cannot be frozen, so stop
+their writers before cloning them.
 
 A copy appears when it is complete. `freezing` thaws the original even if the agent is killed meanwhile.
 """

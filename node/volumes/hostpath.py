@@ -31,15 +31,15 @@ def check(source: HostPathVolumeSource) -> None:
                 path.touch()
                 path.chmod(0o644)
         case kind if kind in checks:
-            holds, name = checks[kind]
-            if not holds():
+            has_type, name = checks[kind]
+            if not has_type():
                 raise ConfigError(f"hostPath type check failed: {source.path} is not a {name}")
         case other:
             raise ConfigError(f"hostPath type {other!r} is unknown")
 
 
 class HostPathPlugin(VolumePlugin):
-    """hostPath, of a PersistentVolume; also those that are made for claims of the class `shared`."""
+    """Serves hostPath PersistentVolumes, including those provisioned by the class `shared`."""
 
     source = "hostPath"
 

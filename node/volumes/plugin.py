@@ -3,9 +3,9 @@
 
     set_up ─► (refresh, measure)* ─► tear_down
 
-All of it runs in threads (`node.host.isolation`) and may wait as long as its storage does: only that pod waits. Any
-step may be the last one of an agent that is killed. So `set_up` begins where an earlier one stopped, and `tear_down`
-goes by what is on the disk and in the kernel.
+Every method runs in a thread (`node.host.isolation`) and may block on storage, which delays only that pod. The agent may
+be killed at any step. So `set_up` must resume an interrupted setup, and `tear_down` must work from the state on disk and
+in the kernel.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ class VolumeUse:
     """A pod's use of a volume.
 
     Attributes:
-        name: the volume's, as the pod calls it.
-        source: what the volume says of its source, as {"server": …, "path": …} of nfs.
-        volume: the PersistentVolume; None: the pod names the source itself.
+        name: the volume's name in the pod.
+        source: the volume source's fields, such as {"server": …, "path": …} for nfs.
+        volume: the PersistentVolume, or None for an inline volume.
         read_only: whether the pod asks for read-only access.
     """
 
@@ -56,7 +56,7 @@ class VolumeUse:
 
 @dataclass(frozen=True, slots=True)
 class VolumeUsage:
-    """Of one volume, in bytes and inodes. `enforced`: whether more than its capacity can't be written."""
+    """A volume's usage in bytes and inodes. `enforced` means that writes beyond its capacity fail."""
 
     capacity: int
     used: int
@@ -83,22 +83,22 @@ class VolumePlugin(ABC):
         """
 
     def refresh(self, use: VolumeUse) -> None:  # noqa: B027 - most have nothing to do
-        """Something that a running pod names changed: let its volume have the size that the PersistentVolume has by now."""
+        """Apply changed API objects to a mounted volume, such as a new capacity."""
 
     def needs_remount(self, use: VolumeUse, place: Path) -> bool:  # noqa: ARG002 - most never do
         """Whether `set_up` must run again before a container starts; `place` is what it returned."""
         return False
 
     def tear_down(self, pod_uid: str) -> None:  # noqa: B027 - likewise
-        """Take away what was made for a pod, whichever agent made it. The data stays."""
+        """Undo a pod's setup, including that of an earlier agent. The data stays."""
 
     def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
-        """How full a volume is; `place` is what `set_up` returned. None: it can't be measured."""
+        """Return a volume's usage, or None if it cannot be measured. `place` is the result of `set_up`."""
         return None if use.is_block else of_file_system(place)
 
 
 def of_file_system(place: Path) -> VolumeUsage:
-    """How full the file system is that a directory lies on. Raises OSError."""
+    """Return the usage of the file system that contains a directory. Raises OSError."""
     disk = os.statvfs(place)
     total, left = disk.f_blocks * disk.f_frsize, disk.f_bfree * disk.f_frsize
     return VolumeUsage(

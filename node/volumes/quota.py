@@ -1,7 +1,7 @@
 """Project quotas: the kernel limits the size of a directory tree (ext4 and xfs, mounted with `prjquota`).
 
-A project is a number that a directory gives to whatever is made in it; its limit is the file system's. `statvfs` of
-such a directory returns the limit and what is left of it. See quotactl(2) and ioctl_xfs_fsgetxattr(2).
+New files inherit their directory's project ID, and the file system enforces a limit per project. `statvfs` on such a
+directory returns the limit and the remaining space. See quotactl(2) and ioctl_xfs_fsgetxattr(2).
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def available(directory: Path) -> bool:
-    """Whether the file system of a directory holds projects to their limits."""
+    """Whether a directory's file system enforces project quotas."""
     state = bytearray(STATE.pack(1, 0))
     with _opened(directory) as handle:
         try:
@@ -45,17 +45,17 @@ def available(directory: Path) -> bool:
 
 
 def project_of(directory: Path) -> int:
-    """The project that a directory gives to what is made in it; 0: none."""
+    """Return the project ID that a directory's new files inherit, or 0."""
     with _opened(directory) as handle:
         try:
             flags, _, _, project, _ = _attributes(handle)
-        except OSError:  # its file system has no such thing
+        except OSError:  # the file system does not support projects
             return 0
     return project if flags & INHERIT else 0
 
 
 def limit(directory: Path, size: int) -> None:
-    """Hold a directory to a size in bytes. One that has no project yet must be empty. Raises OSError."""
+    """Limit a directory to `size` bytes. It must be empty unless it already has a project. Raises OSError."""
     project = project_of(directory)
     with _opened(directory) as handle:
         if not project:
@@ -88,7 +88,7 @@ def _attributes(handle: int) -> tuple[int, ...]:
 
 
 def _free_project(handle: int, name: str) -> int:
-    """A number that nothing on the file system uses; where to look first follows from the name."""
+    """Return an unused project ID. The search starts at a hash of `name`."""
     first = 1 + zlib.crc32(name.encode()) % (1 << 30)
     return next(project for project in count(first) if not _in_use(handle, project))
 
@@ -110,7 +110,7 @@ def _set_limit(handle: int, project: int, size: int) -> None:
 
 
 def _quotactl(handle: int, command: int, project: int, data: bytearray) -> None:
-    place = (ctypes.c_char * len(data)).from_buffer(data)
-    if _libc.syscall(SYS_QUOTACTL_FD, handle, command << 8 | PROJECT, project, place) != 0:
+    buffer = (ctypes.c_char * len(data)).from_buffer(data)
+    if _libc.syscall(SYS_QUOTACTL_FD, handle, command << 8 | PROJECT, project, buffer) != 0:
         number = ctypes.get_errno()
         raise OSError(number, f"project quotas: {os.strerror(number)}")

@@ -1,7 +1,7 @@
 """The StorageClass `shared`: each claim is a subdirectory of a mount that all nodes share, so its pods can run on any node.
 
-The cluster's administrator mounts it (`steer lab up --shared-storage`, the Ansible role `storage`). Nothing holds the
-directories to their sizes.
+The cluster's administrator mounts it (`steer lab up --shared-storage`, the Ansible role `storage`). Size limits are not
+enforced.
 """
 
 from __future__ import annotations
@@ -14,15 +14,12 @@ from steersman_common.localvolumes import LAYOUT, LOSS_ACCEPTED, missing_message
 
 
 def is_shared(volume: PersistentVolume) -> bool:
-    """Whether a volume that was made for a claim lies there: it is the same path on every node."""
+    """Whether a provisioned volume is on the shared storage, at the same path on every node."""
     return "hostPath" in volume.spec
 
 
 def check(path: Path) -> None:
-    """Check that the shared storage is mounted.
-
-    Raises ConfigError where the nodes' common directory is not mounted: nobody else would see what is written there.
-    """
+    """Raise ConfigError if the shared storage is not mounted, because other nodes would not see the data."""
     if not path.parent.is_mount():
         raise ConfigError(f'the shared storage is not mounted at "{path.parent}"')
 
@@ -33,7 +30,7 @@ def exists(path: Path) -> bool:
 
 
 def prepare(volume: PersistentVolume, path: Path) -> Path:
-    """Where a volume lies; made by the first node that needs it. Raises ConfigError, OSError."""
+    """Return a volume's directory. The first node that needs it creates it. Raises ConfigError, OSError."""
     check(path)
     annotations = volume.metadata.annotations
     if LAYOUT in annotations and LOSS_ACCEPTED not in annotations and not exists(path):

@@ -1,8 +1,7 @@
-"""Removes containers that an agent had asked containerd for before it died.
+"""Removes the leftovers of container starts that were interrupted by the agent's death.
 
-containerd may still be making, or undoing, a container that a dead agent asked it for, and its undoing goes by the
-container's id. So each try to start a container has an id that was never used before, and what turns up without being ours is
-swept away: at once, and for as long as containerd may go on with it.
+containerd may still be creating or rolling back such a container, and it rolls back by container id. So every start
+attempt uses a new id, and unknown ids are swept: at startup, and repeatedly until containerd's deadline has passed.
 """
 
 from __future__ import annotations
@@ -29,14 +28,14 @@ SWEEP_S = 10.0  # between sweeps; containerd gives up by the deadline that the d
 
 
 class GarbageCollector:
-    """Finds them below the runtime's directory `state`, and in containerd."""
+    """Finds leftovers in containerd and below the runtime's directory `state`."""
 
     def __init__(self, client: Containerd, state: Path, containers: Containers, sandboxes: Sandboxes) -> None:
         self._client = client
         self._state = state
         self._containers = containers
         self._sandboxes = sandboxes
-        self._held: list[int] = []  # FIFOs
+        self._open_fifos: list[int] = []
 
     def free_waiting_shims(self) -> None:
         """Open the FIFOs of all containers for reading, for a while.
@@ -47,12 +46,12 @@ class GarbageCollector:
         homes = self._state / "containers"
         for fifo in (*homes.glob("*/stdout"), *homes.glob("*/stderr")):
             with suppress(OSError):
-                self._held.append(os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC))
+                self._open_fifos.append(os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC))
 
     def let_go(self) -> None:
-        """Close them."""
-        while self._held:
-            os.close(self._held.pop())
+        """Close the FIFOs that `free_waiting_shims` opened."""
+        while self._open_fifos:
+            os.close(self._open_fifos.pop())
 
     async def sweep(self) -> None:
         """Remove what is left of dead starts. Raises AioRpcError."""
@@ -65,7 +64,7 @@ class GarbageCollector:
                 userns.remove_mounts(self._state / "idmapped" / name)
 
     async def sweep_late(self) -> None:
-        """Sweep for as long as containerd may go on making what an agent that died before us had asked it for."""
+        """Sweep repeatedly until the previous agent's requests to containerd must have expired."""
         for _ in range(math.ceil(CALL_S / SWEEP_S) + 1):
             await asyncio.sleep(SWEEP_S)
             self.let_go()

@@ -1,7 +1,7 @@
 """Mounts images read-only on the host, for pods' volumes of type `image`.
 
-Each has a snapshot of its own, though nobody writes to it: it keeps containerd from deleting the layers below while they are in
-use, also when the image's name moves on. A file in this runtime's directory says which there are, before they are made.
+Each volume has a snapshot that is never written to. It keeps containerd from deleting the layers while they are in use,
+even if the tag moves to another image. A marker file records each snapshot before it is created.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ class ImageVolumes:
     def __init__(self, client: Containerd, home: Path) -> None:
         self._client = client
         self._home = home
-        self._turn = asyncio.Lock()  # two containers of a pod may want the same at once
+        self._lock = asyncio.Lock()  # two containers of a pod may mount the same volume concurrently
 
     async def show(self, pod_uid: str, image: Image, place: Path) -> None:
         """Mount an image's files at a directory; one that has been mounted there already stays. Raises RuntimeFailure."""
-        async with self._turn:
+        async with self._lock:
             if await asyncio.to_thread(place.is_mount):
                 return
             with explained(CREATE_CONTAINER_ERROR, f"ImageVolumeMountFailed: {image.name}"):
@@ -47,9 +47,9 @@ class ImageVolumes:
                 request = snapshots_pb2.PrepareSnapshotRequest(
                     snapshotter=self._client.snapshotter, key=key, parent=image.chain_id, labels={GC_ROOT: "true"}
                 )
-                answer = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
+                response = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
             try:
-                await in_daemon_thread(lambda: _mount(list(answer.mounts), place))
+                await in_daemon_thread(lambda: _mount(list(response.mounts), place))
             except OSError as error:
                 raise RuntimeFailure(
                     CREATE_CONTAINER_ERROR, f"ImageVolumeMountFailed: {image.name}: {error}"

@@ -28,7 +28,7 @@ USER = 65535  # as Kubernetes' pause
 
 
 def spec(key: ContainerKey, sandbox: Sandbox, directory: Path) -> ContainerSpec:
-    """How it is started; `directory` is kept for its file system.
+    """Return the pause container's spec. `directory` becomes its root file system.
 
     Raises:
         RuntimeFailure: CreateContainerError: its program is not installed.

@@ -70,15 +70,15 @@ class Sandboxes:
     async def update(self, pod_uid: str, resources: Resources) -> None:
         await self.change_cgroup(pod_path(self._cgroup_parent, pod_uid), resources, "pod")
 
-    async def change_cgroup(self, path: str, resources: Resources, what: str, *, swap: bool = False) -> None:
-        """Change what a cgroup, of a pod or of one of its containers, may use."""
-        try:  # in a thread: the kernel makes room before it answers
+    async def change_cgroup(self, path: str, resources: Resources, subject: str, *, swap: bool = False) -> None:
+        """Change the limits of a pod's or container's cgroup. `subject` names it in errors."""
+        try:  # in a thread, because the write blocks while the kernel reclaims memory
             await asyncio.to_thread(self._cgroups.change, path, resources, swap=swap)
         except OSError as error:
-            raise RuntimeFailure(RESIZE_ERROR, f"{what}: {error.strerror}") from error
+            raise RuntimeFailure(RESIZE_ERROR, f"{subject}: {error.strerror}") from error
 
     async def remove(self, pod_uid: str) -> None:
-        """Leave nothing of a sandbox whose containers are gone."""
+        """Remove a sandbox completely. Its containers must already be removed."""
         with explained(CREATE_SANDBOX_ERROR, f"remove sandbox of pod {pod_uid}"):
             await self._image_volumes.forget(pod_uid)
         try:
@@ -88,7 +88,7 @@ class Sandboxes:
             raise RuntimeFailure(CREATE_SANDBOX_ERROR, f"remove sandbox of pod {pod_uid}: {error}") from error
 
     async def _remove_cgroup(self, pod_uid: str) -> None:
-        """Remove the cgroup of a pod without containers, with what still is in it: that is just ending. Raises OSError."""
+        """Remove the cgroup of a pod without containers, killing any remaining processes. Raises OSError."""
         await self._cgroups.empty(pod_path(self._cgroup_parent, pod_uid), KILL_S, self._clock)
 
     async def remove_stray_cgroups(self) -> None:

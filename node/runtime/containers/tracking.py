@@ -38,7 +38,7 @@ from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.containers.tracking")
 
-KILL_S = 15.0  # from SIGKILL until we say that the container does not end
+KILL_S = 15.0  # how long to wait for an exit after SIGKILL
 DRAIN_S = 10.0  # for output after the task is gone: the shim has closed its end by then, so only a busy host needs it
 UNKNOWN_EXIT_CODE = 137  # as Kubernetes has it for a container whose end nobody saw
 
@@ -54,7 +54,7 @@ class Entry:
 
 
 class Containers:
-    """Those of one node, by id."""
+    """The containers of one node, by id."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Containers:
     ) -> None:
         self.homes = homes
         self.entries: dict[str, Entry] = {}
-        self.under_way: dict[str, tuple[int, dt.datetime] | None] = {}  # being made, and how it ended already
+        self.under_way: dict[str, tuple[int, dt.datetime] | None] = {}  # being started, with the exit if it came early
         self._client = client
         self._cgroups = cgroups
         self._cgroup_parent = cgroup_parent
@@ -97,7 +97,7 @@ class Containers:
         return [entry.container for entry in self.entries.values() if entry.container.key.pod_uid == pod_uid]
 
     def owns(self, container_id: str) -> bool:
-        """Whether a container is there, or being made."""
+        """Whether a container is tracked or being started."""
         return container_id in self.entries or container_id in self.under_way
 
     # --- events ---------------------------------------------------------------------------------------------------
@@ -122,7 +122,7 @@ class Containers:
     # --- exits ----------------------------------------------------------------------------------------------------
 
     def exited(self, container_id: str, code: int, at: dt.datetime) -> None:
-        """A container's process has ended."""
+        """Handle the exit of a container's process."""
         entry = self.entries.get(container_id)
         if entry is not None:
             self.finish(entry, code, at)
@@ -130,7 +130,7 @@ class Containers:
             self.under_way[container_id] = (code, at)
 
     def check(self, entry: Entry, task: task_pb2.Process | None) -> None:
-        """Whether a container that we believe to be running has ended, by what containerd says of its task."""
+        """Finish a running container if containerd reports its task as stopped or missing."""
         if task is None:
             self.finish(
                 entry, UNKNOWN_EXIT_CODE, self._clock.now(), "containerd no longer has a task for this container"
@@ -139,18 +139,18 @@ class Containers:
             self.finish(entry, task.exit_status, records.to_datetime(task.exited_at, self._clock))
 
     async def recheck(self, entry: Entry) -> None:
-        """Its exit may have been published while we were not subscribed: ask containerd."""
+        """Ask containerd for a container's state, in case its exit event was missed."""
         request = tasks_pb2.GetRequest(container_id=entry.container.id)
         try:
-            answer = await self._client.tasks.Get(request, metadata=self._client.metadata, timeout=CALL_S)
+            response = await self._client.tasks.Get(request, metadata=self._client.metadata, timeout=CALL_S)
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.NOT_FOUND:
                 self.check(entry, None)
-            return  # else it is lost again, and the next reconciliation knows the entry
-        self.check(entry, answer.process)
+            return  # after any other error, the next reconciliation checks the entry
+        self.check(entry, response.process)
 
     def finish(self, entry: Entry, code: int, at: dt.datetime, unknown: str = "") -> None:
-        """Collect, soon, what is left of a container whose process has ended."""
+        """Start recording a container's exit and deleting its task, in the background."""
         if entry.finishing is None:
             name = f"finish {entry.container.id[:12]}"
             entry.finishing = self._tasks.spawn(self._finish(entry, code, at, unknown), name)
@@ -197,7 +197,7 @@ class Containers:
                 async with asyncio.timeout(KILL_S):
                     await entry.exited.wait()
             except TimeoutError:
-                await self.recheck(entry)  # never seen: an event that did not come
+                await self.recheck(entry)  # in case the exit event was lost
                 if entry.finishing is None:
                     name = entry.container.key.container
                     raise RuntimeFailure(
@@ -220,11 +220,11 @@ class Containers:
             await ignoring(
                 self._client.tasks.Kill(request, metadata=self._client.metadata, timeout=CALL_S),
                 grpc.StatusCode.NOT_FOUND,
-                grpc.StatusCode.UNKNOWN,  # the shim is going, or the process has; if not, `stop` says so in the end
+                grpc.StatusCode.UNKNOWN,  # the shim or process is exiting; otherwise `stop` times out
             )
 
     async def remove(self, container_id: str) -> None:
-        """Stop it, if it runs, and leave nothing of it; completes even if the caller is cancelled."""
+        """Stop and remove a container. The removal completes even if the caller is cancelled."""
         task = self._removing.get(container_id)
         if task is None:
             task = self._tasks.spawn(self._remove(container_id), f"remove {container_id[:12]}")
@@ -255,7 +255,7 @@ class Containers:
             shutil.rmtree(home, ignore_errors=True)
 
     async def discard(self, container_id: str) -> None:
-        """Leave nothing of a container, whatever there is."""
+        """Remove whichever parts of a container exist."""
         try:
             await removal.delete_task(self._client, container_id)
             await removal.delete_record(self._client, container_id)

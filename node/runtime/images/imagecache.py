@@ -53,7 +53,7 @@ class ImageCache:
     def read(
         self, digest: str, size: int, offset: int, download: Download, cancelled: Callable[[], bool]
     ) -> Generator[bytes, None, None]:
-        """Some content from `offset` on, downloaded only if no node has done so. `size` may be an estimate.
+        """Yield content from `offset` on, downloading it only if no node has done so. `size` may be an estimate.
 
         Raises:
             RegistryError: the download failed, or does not match the digest.
@@ -71,7 +71,7 @@ class ImageCache:
         yield from download(offset)
 
     def _complete(self, digest: str) -> BinaryIO | None:
-        """The verified content, if it is there. An open file stays readable when another node evicts it."""
+        """Return the verified content, if it is there. An open file stays readable when another node evicts it."""
         path = self._blobs / _file_name(digest)
         try:
             file = path.open("rb")
@@ -101,12 +101,12 @@ class ImageCache:
         while True:
             with path.open("a+b") as partial:
                 _lock(partial, cancelled)
-                ours = _is_at(partial, path)  # otherwise the earlier holder has finished it or given it up
+                is_current = _is_at(partial, path)  # otherwise the earlier holder has finished it or given it up
                 if (file := self._complete(digest)) is not None:
-                    if ours:
+                    if is_current:
                         path.unlink()
                     return file
-                if ours:
+                if is_current:
                     return self._download(partial, path, digest, size, download)
 
     def _download(self, partial: BinaryIO, path: Path, digest: str, size: int, download: Download) -> BinaryIO:

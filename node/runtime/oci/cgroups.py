@@ -2,9 +2,8 @@
 
     /<parent>/pod<uid>/<container id>
 
-The agent makes a pod's, with what its containers may use together, and removes it when the pod is gone; runc makes the
-containers'. Version 1 has one tree per controller, version 2 has one tree; a host that mounts version 2 beside version 1
-("hybrid") is a version 1 host.
+The agent creates and removes a pod's cgroup, and runc creates the containers' cgroups below it. Version 1 has one tree
+per controller, and version 2 has a single tree. A "hybrid" host, which mounts both, counts as version 1.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ NO_MEMORY_CONTROLLER = (
 
 
 def pod_path(parent: str, pod_uid: str) -> str:
-    """The cgroup of a pod, from the root of the tree: "/steersman/pod1234"."""
+    """Return the cgroup of a pod, from the root of the tree: "/steersman/pod1234"."""
     return f"/{parent.strip('/')}/pod{pod_uid}"
 
 
@@ -43,37 +42,36 @@ def container_path(parent: str, pod_uid: str, container_id: str) -> str:
 
 
 def memory_limit_file(path: str, version: int, root: Path = ROOT) -> Path:
-    """The file that holds a cgroup's memory limit."""
+    """Return the file that holds a cgroup's memory limit."""
     if version == 2:
         return root / path.lstrip("/") / "memory.max"
     return root / "memory" / path.lstrip("/") / "memory.limit_in_bytes"
 
 
 def shares(resources: Resources) -> int:
-    """The weight among others that want the processor at the same time.
+    """Return the CPU shares for the request or, without a request, for the limit, as Kubernetes does.
 
-    It follows the request, or the limit where there is no request, as Kubernetes does; none at all is the minimum, so that a pod
-    that asked for nothing yields to all that did.
+    With neither, the result is the minimum, so that best-effort pods yield to all others.
     """
     request = resources.cpu_request if resources.cpu_request is not None else resources.cpu_limit
     return min(MAX_SHARES, max(MIN_SHARES, (request or 0) * 1024 // 1000))
 
 
 def quota(resources: Resources) -> int:
-    """Microseconds of processor time in a period, 0 without a limit."""
+    """Return the CFS quota in microseconds per period, or 0 without a CPU limit."""
     return max(MIN_QUOTA_US, resources.cpu_limit * CPU_PERIOD_US // 1000) if resources.cpu_limit else 0
 
 
 def oci_resources(resources: Resources, version: int = 1, *, swap: bool = False, memory: bool = True) -> dict[str, Any]:
-    """The resources in the OCI spec's form; runc converts to version 2's weights.
+    """Return the resources in the OCI spec's form; runc converts to version 2's weights.
 
     Containers do not swap, as on a default Kubernetes node; `swap` says whether the host could. One that
     reaches its memory limit is ended whole, where the kernel can do that (version 2): half a container is of no use.
     `memory` says whether the host has that controller: without it, runc fails on any memory setting.
     """
     cpu = {"shares": shares(resources)}
-    if most := quota(resources):
-        cpu |= {"period": CPU_PERIOD_US, "quota": most}
+    if quota_us := quota(resources):
+        cpu |= {"period": CPU_PERIOD_US, "quota": quota_us}
     out: dict[str, Any] = {"cpu": cpu}
     if not memory:
         return out
@@ -87,7 +85,7 @@ def oci_resources(resources: Resources, version: int = 1, *, swap: bool = False,
 
 
 class Cgroups:
-    """The trees of this host."""
+    """The cgroup hierarchies of this host."""
 
     def __init__(self, root: Path = ROOT) -> None:
         self.version = 2 if (root / "cgroup.controllers").exists() else 1
@@ -115,24 +113,22 @@ class Cgroups:
         return next(self._root.glob("*/memory.swap.max"), None) is not None
 
     def create(self, path: str, resources: Resources) -> None:
-        """Make a cgroup, or change what it may use. runc makes those below it. Raises OSError."""
+        """Create a cgroup if necessary, and set its limits. Raises OSError."""
         if resources.memory_limit and not self.memory:
             raise OSError(NO_MEMORY_CONTROLLER)
         if self.version == 1:
             for controller in ("cpu", "memory") if self.memory else ("cpu",):
                 (self._root / controller / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
-            self._bound(path, resources)
+            self._set_limits(path, resources)
             return
-        place = self._root
+        directory = self._root
         for name in path.strip("/").split("/"):
-            for (
-                controller
-            ) in CONTROLLERS:  # of what is below; where one is there already, or the kernel has none, it stays so
+            for controller in CONTROLLERS:  # enable them for the children, skipping any that the kernel lacks
                 with contextlib.suppress(OSError):
-                    (place / "cgroup.subtree_control").write_text(f"+{controller}")
-            place /= name
-            place.mkdir(exist_ok=True)
-        self._bound(path, resources)
+                    (directory / "cgroup.subtree_control").write_text(f"+{controller}")
+            directory /= name
+            directory.mkdir(exist_ok=True)
+        self._set_limits(path, resources)
 
     def limit_pids(self, path: str, limit: int) -> None:
         """Limit the processes and threads of a new cgroup. One that is in use keeps its limit. Raises OSError."""
@@ -143,10 +139,11 @@ class Cgroups:
         _set(cgroup, {"pids.max": limit})
 
     def change(self, path: str, resources: Resources, *, swap: bool = False) -> None:
-        """Change what may be used in a cgroup where processes run. `swap`: bound memory and swap together, too (version 1).
+        """Change the limits of a cgroup that is in use. `swap` also limits memory plus swap (version 1).
 
         Raises:
-            OSError: the cgroup is gone, or holds more memory than it may from now on: version 2 would kill for it.
+            OSError: the cgroup is gone, or its usage exceeds the new memory limit, which would cause an OOM kill on
+                version 2.
         """
         used = self.stats(path)
         if used is None:
@@ -156,24 +153,24 @@ class Cgroups:
             raise OSError(errno.ENOTSUP, NO_MEMORY_CONTROLLER)
         if limit and used.memory_working_set_bytes > limit:
             raise OSError(errno.EBUSY, f"memory limit ({limit}) below current usage ({used.memory_working_set_bytes})")
-        self._bound(path, resources, swap=swap)
+        self._set_limits(path, resources, swap=swap)
 
-    def _bound(self, path: str, resources: Resources, *, swap: bool = False) -> None:
-        most, memory = quota(resources), resources.memory_limit
+    def _set_limits(self, path: str, resources: Resources, *, swap: bool = False) -> None:
+        quota_us, memory = quota(resources), resources.memory_limit
         if self.version == 1:
             relative = path.lstrip("/")
-            _set(self._root / "cpu" / relative, {"cpu.shares": shares(resources), "cpu.cfs_quota_us": most or -1})
-            place, names = self._root / "memory" / relative, ["memory.limit_in_bytes"]
-            if swap and (both := place / "memory.memsw.limit_in_bytes").exists():
-                # Memory alone is never allowed more than both together, not even for a moment.
-                grows = not memory or memory > int(both.read_text())
-                names.insert(0 if grows else 1, both.name)
-            _set(place, dict.fromkeys(names, memory or -1))
+            _set(self._root / "cpu" / relative, {"cpu.shares": shares(resources), "cpu.cfs_quota_us": quota_us or -1})
+            directory, names = self._root / "memory" / relative, ["memory.limit_in_bytes"]
+            if swap and (memsw := directory / "memory.memsw.limit_in_bytes").exists():
+                # The memory limit must never exceed the memory+swap limit, so the order of the writes matters.
+                grows = not memory or memory > int(memsw.read_text())
+                names.insert(0 if grows else 1, memsw.name)
+            _set(directory, dict.fromkeys(names, memory or -1))
             return
         weight = 1 + (shares(resources) - MIN_SHARES) * 9999 // (MAX_SHARES - MIN_SHARES)  # as runc converts them
         _set(
             self._root / path.lstrip("/"),
-            {"cpu.weight": weight, "cpu.max": f"{most or 'max'} {CPU_PERIOD_US}", "memory.max": memory or "max"},
+            {"cpu.weight": weight, "cpu.max": f"{quota_us or 'max'} {CPU_PERIOD_US}", "memory.max": memory or "max"},
         )
 
     def _file(self, controller: str, path: str, name: str) -> str:
@@ -184,7 +181,7 @@ class Cgroups:
             return ""
 
     def stats(self, path: str) -> Stats | None:
-        """What a cgroup used; None if it is gone."""
+        """Return a cgroup's usage, or None if it is gone."""
         if self.version == 2:
             cpu_s = _keyed(self._file("", path, "cpu.stat"), "usage_usec") / 1e6
             usage, inactive = self._file("", path, "memory.current"), "inactive_file"
@@ -239,20 +236,20 @@ class Cgroups:
                 return
 
     def pods(self, parent: str) -> list[str]:
-        """The uids of the pods that have a cgroup below the parent, in any tree."""
+        """Return the uids of the pods that have a cgroup below the parent, in any tree."""
         tops = (tree / parent.strip("/") for tree in self._trees)
         return sorted({path.name.removeprefix("pod") for top in tops for path in top.glob("pod*") if path.is_dir()})
 
 
 def _set(cgroup: Path, settings: Mapping[str, object]) -> None:
-    """Write what the kernel has files for. Raises OSError."""
+    """Write settings to a cgroup, skipping those that the kernel lacks. Raises OSError."""
     for name, value in settings.items():
         if (cgroup / name).exists():
             (cgroup / name).write_text(str(value))
 
 
 def _keyed(text: str, key: str) -> int:
-    """The number after `key` in a file of "key number" lines, or 0."""
+    """Return the number after `key` in a file of "key number" lines, or 0."""
     for line in text.splitlines():
         name, _, value = line.partition(" ")
         if name == key:

@@ -1,7 +1,7 @@
 """The standard input of a process in a container: data, end of file, and terminal size.
 
-The shim copies a FIFO to the process's standard input; the agent writes into it, for a command that was added (`execs`) and
-for clients that attached to the container (`attachments`).
+The shim copies a FIFO to the process's standard input. The agent writes to that FIFO for exec (`execs`) and attach
+(`attachments`).
 """
 
 from __future__ import annotations
@@ -27,22 +27,22 @@ def enlarge_pipe(fd: int) -> None:
 
 
 class Stdin:
-    """Writes into the FIFO of one process; `exec_id` is "" for a container's first. Nothing happens while none is open."""
+    """Writes to one process's stdin FIFO. `exec_id` is "" for the main process. Writes are ignored unless it is open."""
 
     def __init__(self, client: Containerd, container_id: str, exec_id: str = "") -> None:
         self._client = client
         self._process = {"container_id": container_id, "exec_id": exec_id}
         self._fd = -1
-        self.reader: asyncio.Future[Any] | None = None  # done when the process has ended: then there will never be room
+        self.reader: asyncio.Future[Any] | None = None  # done when the process has exited and will read no more
 
     def open(self, fifo: Path) -> None:
         """Open the input's FIFO for writing. Raises OSError."""
-        # Open for both: so that opening does not wait for the shim, and writing is not an error before it has come.
+        # O_RDWR, so that opening does not block and writing does not fail before the shim has opened the FIFO.
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
         enlarge_pipe(self._fd)
 
     async def write(self, data: bytes) -> None:
-        """Write all of it, as fast as the process reads; what nobody will read any more is dropped."""
+        """Write data as fast as the process reads it. Data is dropped once the process has exited."""
         view = memoryview(data)
         while view and self._fd >= 0:
             try:

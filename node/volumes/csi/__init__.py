@@ -1,5 +1,5 @@
 """CSI: volumes of drivers that run as pods, called over their sockets as the kubelet calls them.
 
-`registration` finds the drivers, `request` says what a pod wants of one, `plugin` takes the steps in their order, and
-`records` remembers how far they came. `manager` connects all of this to the agent.
+`registration` discovers drivers, `request` builds the calls' arguments, `plugin` makes the calls in order, and `records`
+stores their progress. `manager` connects these to the agent.
 """

@@ -1,8 +1,7 @@
 """Records of CSI calls on this node: one small file per volume, written before the call that it describes.
 
-So whatever an agent left half done is known to the next one: it asks again for what may not have completed, and has the
-driver undo what nobody needs. After a boot nothing is mounted any more, though drivers may still hold something, so steps
-recorded as done count as only begun.
+A restarted agent therefore repeats calls that may not have completed, and undoes those that are no longer needed. After
+a reboot nothing is mounted, but drivers may still hold resources, so steps recorded as done count as only begun.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from steersman_common.csivolumes import name_on_node
 
 log = logging.getLogger(__name__)
 
-Step = Literal["", "begun", "done"]  # of a call: not made, or refused; perhaps carried out; carried out
+Step = Literal["", "begun", "done"]  # "": not called, or rejected; "begun": the outcome is unknown
 
 
 class Target(Struct):
@@ -49,7 +48,7 @@ class VolumeRecord(Struct):
 
     @property
     def in_use(self) -> str:
-        """What a node's `status.volumesInUse` calls it."""
+        """The volume's name in the node's `status.volumesInUse`."""
         return name_on_node(self.driver, self.handle)
 
 
@@ -59,46 +58,46 @@ class Records:
     def __init__(self, directory: Path, boot: str) -> None:
         self._directory = directory
         self._boot = boot
-        self._held: dict[tuple[str, str], VolumeRecord] = {}
-        self._turns: defaultdict[tuple[str, str], threading.Lock] = defaultdict(threading.Lock)
+        self._records: dict[tuple[str, str], VolumeRecord] = {}
+        self._locks: defaultdict[tuple[str, str], threading.Lock] = defaultdict(threading.Lock)
         self._load()
 
     def turn(self, driver: str, handle: str) -> threading.Lock:
-        """The lock for driver calls about a volume: the driver is never asked for two things at once."""
-        return self._turns[driver, handle]
+        """Return the lock for driver calls about a volume: the driver is never asked for two things at once."""
+        return self._locks[driver, handle]
 
     def get(self, driver: str, handle: str) -> VolumeRecord | None:
-        return self._held.get((driver, handle))
+        return self._records.get((driver, handle))
 
     def of(self, driver: str, handle: str) -> VolumeRecord:
-        """The volume's record, a fresh one if there is none yet."""
-        return self._held.get((driver, handle)) or VolumeRecord(driver, handle, self._boot)
+        """Return the volume's record, a fresh one if there is none yet."""
+        return self._records.get((driver, handle)) or VolumeRecord(driver, handle, self._boot)
 
     def of_pod(self, uid: str) -> list[VolumeRecord]:
         return [record for record in self._all() if uid in record.targets]
 
     def pods(self) -> set[str]:
-        """The uids of pods that have volumes of drivers."""
+        """Return the uids of pods that have volumes of drivers."""
         return {uid for record in self._all() for uid in record.targets}
 
     def in_use(self) -> list[str]:
-        """For the node's `status.volumesInUse`: nobody may detach these."""
+        """Return the names for the node's `status.volumesInUse`. These volumes must not be detached."""
         return sorted(record.in_use for record in self._all() if record.attached)
 
     def save(self, record: VolumeRecord) -> None:
-        """Keep a record. Raises OSError."""
+        """Write a record. Raises OSError."""
         path = self._path(record)
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomically(path, msgspec.json.encode(record), 0o600)
-        self._held[record.driver, record.handle] = record
+        self._records[record.driver, record.handle] = record
 
     def remove(self, record: VolumeRecord) -> None:
-        """Forget a volume that nothing is left of."""
+        """Delete the record of a volume that is fully torn down."""
         self._path(record).unlink(missing_ok=True)
-        self._held.pop((record.driver, record.handle), None)
+        self._records.pop((record.driver, record.handle), None)
 
     def _all(self) -> Iterator[VolumeRecord]:
-        yield from list(self._held.values())
+        yield from list(self._records.values())
 
     def _path(self, record: VolumeRecord) -> Path:
         return self._directory / f"{hashlib.sha256(record.in_use.encode()).hexdigest()}.json"
@@ -115,4 +114,4 @@ class Records:
                 record.staged = "begun" if record.staged else ""
                 for target in record.targets.values():
                     target.published, target.ready = "begun" if target.published else "", False
-            self._held[record.driver, record.handle] = record
+            self._records[record.driver, record.handle] = record
