@@ -79,7 +79,7 @@ def read(
     image_credential_provider_config: Path | None,
     image_credential_provider_bin_dir: Path | None,
 ) -> tuple[PullSettings, tuple[CredentialProvider, ...]]:
-    """What the options' values mean. Raises click.UsageError."""
+    """Convert the options to pull settings and credential providers. Raises click.UsageError."""
     hosts = Hosts(registry_config_dirs or DEFAULT_DIRECTORIES, _mirrors(registry_mirrors))
     limit_bytes = _size(image_cache_size)
     cache = ImageCache(image_cache, limit_bytes) if image_cache is not None else None

@@ -20,7 +20,7 @@ OPT = b"\0" + struct.pack(">HHIH", QTYPE.OPT, EDNS_LIMIT, 0, 0)
 
 
 def limit_of(question: DNSRecord, *, stream: bool) -> int:
-    """How long an answer may be."""
+    """Return the maximum size of a response, in bytes."""
     return STREAM_LIMIT if stream else min(_advertised_size(question), EDNS_LIMIT)
 
 
@@ -30,7 +30,9 @@ def _advertised_size(question: DNSRecord) -> int:
 
 
 def fitted(response: bytes, query: bytes, question: DNSRecord) -> bytes:
-    """A nameserver's UDP response, truncated if it is larger than the client accepts. Some nameservers ignore that."""
+    """Return a nameserver's UDP response, truncated if it is larger than the client accepts. Some nameservers ignore
+    that.
+    """
     if len(response) <= _advertised_size(question):
         return response
     try:
@@ -41,7 +43,7 @@ def fitted(response: bytes, query: bytes, question: DNSRecord) -> bytes:
 
 
 def pack(reply: DNSRecord, question: DNSRecord, *, stream: bool) -> bytes:
-    """The bytes of an answer: as many records as the client accepts, with the truncation bit if there are more."""
+    """Return the bytes of an answer: as many records as the client accepts, with the truncation bit if there are more."""
     limit = limit_of(question, stream=stream)
     if len(reply.rr) * SMALLEST_RECORD > limit:
         reply.rr, reply.header.tc = reply.rr[: limit // SMALLEST_RECORD], 1
@@ -66,7 +68,7 @@ def pack(reply: DNSRecord, question: DNSRecord, *, stream: bool) -> bytes:
 
 
 def refusal(query: bytes, rcode: int) -> bytes:
-    """An answer that says no more than what went wrong, with the question if that can be found."""
+    """Build an error response that repeats the question, if the question can be parsed."""
     end = _question_end(query)
     flags = 0x80 | (query[2] & 0x79)  # an answer; the client's opcode and recursion-desired flag
     opt = OPT if query[end : end + 3] == OPT[:3] else b""
@@ -75,19 +77,19 @@ def refusal(query: bytes, rcode: int) -> bytes:
 
 
 def _question_end(query: bytes) -> int:
-    """Where a message's first question ends; HEADER when it has none that is whole."""
-    at = HEADER
+    """Return the offset after a message's question, or HEADER unless it has exactly one complete question."""
+    offset = HEADER
     if query[4:6] != b"\0\1":
         return HEADER
-    while at < len(query) and query[at]:
-        if query[at] > 63:  # a pointer, which a question's name has no use for
+    while offset < len(query) and query[offset]:
+        if query[offset] > 63:  # a pointer, which a question's name has no use for
             return HEADER
-        at += 1 + query[at]
-    return at + 5 if at + 5 <= len(query) and at - HEADER < 255 else HEADER
+        offset += 1 + query[offset]
+    return offset + 5 if offset + 5 <= len(query) and offset - HEADER < 255 else HEADER
 
 
 def resource_records(records: Iterable[Record]) -> list[RR]:
-    """The zone's records as the library's."""
+    """Convert the zone's records to dnslib's."""
     return [RR(record.name, record.type, ttl=record.ttl, rdata=_rdata(record)) for record in records]
 
 

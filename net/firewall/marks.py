@@ -47,16 +47,16 @@ class Openings:
 
 
 def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]) -> dict[str, list[str]]:
-    """The conditions under which a packet is marked, by hook."""
+    """Return the conditions under which a packet is marked, by hook."""
     links, tunnels = any_link(OWN_LINKS), any_link(TUNNELS)
     pods = any_range(host.cluster_cidrs)
-    answer = "ct state established,related"
+    established = "ct state established,related"
     service = translated_by_us(host)
     # In the proxy mode iptables, Services' connections look like those of any other port forwarding on the host.
     only_to_pods = f" ct reply ip saddr {pods}" if host.proxy_mode == "iptables" else ""
     to_host = [
         *(f"udp dport {port} ip saddr @nodes" for port in tunnel_ports),
-        f"iifname {links} {answer}",
+        f"iifname {links} {established}",
         f"iifname {links} ct status dnat",
         service + only_to_pods,  # a Service whose endpoint is the host: hostNetwork pods, the API, the mesh's proxy
         "meta l4proto . th dport @ports",
@@ -73,8 +73,8 @@ def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]
         "forward": [
             f'iifname "{BRIDGE}" ip saddr {pod_cidr}',
             f'iifname {tunnels} oifname "{BRIDGE}"',
-            f"iifname {tunnels} {answer}",
-            f"oifname {links} {answer}",
+            f"iifname {tunnels} {established}",
+            f"oifname {links} {established}",
             service + only_to_pods,  # node ports, host ports, load balancers
         ],
         "output": [
@@ -88,7 +88,7 @@ def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]
 
 
 def removal() -> list[str]:
-    """The commands that delete the table if it exists."""
+    """Return the commands that delete the table if it exists."""
     return [f"add table {TABLE}", f"delete table {TABLE}"]
 
 

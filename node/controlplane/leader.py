@@ -1,9 +1,9 @@
 """Finds the leader among the known members.
 
-Members are dialled one after the other, but connect side by side: the next is dialled when one failed, or has no connection
-within `NEXT_S` (as RFC 8305 has it for addresses). So a host that is off costs a moment of the node's lease instead of a whole
-time-out, and one that is only slow is waited for all the same. Once its connection has succeeded or failed, a member is
-asked for a session. One that refused is asked again after a jittered back-off, and the others are tried meanwhile.
+Connection attempts are staggered, as in RFC 8305: the next member is dialled when the previous one has failed or has not
+connected within `NEXT_S`. So a dead host costs only a moment of the node's lease, and a slow host can still succeed.
+A member is asked for a session once its connection has succeeded or failed. A member that refuses is asked again after a
+jittered back-off, and the others are tried meanwhile.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Connect = Callable[[str], grpc.aio.Channel]
 
 @dataclass(slots=True)
 class _DialledMember:
-    """A member that was dialled. `due`: when it may be asked (again), `pause`: how long it is left alone after that."""
+    """A dialled member. `due` is when it may be asked next, and `pause` is its next back-off."""
 
     channel: grpc.aio.Channel
     due: float
@@ -39,12 +39,12 @@ class _DialledMember:
 
     @property
     def is_settled(self) -> bool:
-        """Whether it is known if it can be reached; a failed connection is tried again meanwhile."""
+        """Whether the connection attempt has succeeded or failed. Asking also triggers a reconnection."""
         return self.channel.get_state(try_to_connect=True) not in CONNECTING
 
 
 class Search:
-    """One search after the other; each begins without any connection.
+    """The search for a member that accepts a session. Each search starts without connections.
 
     Args:
         connect: makes a channel to an address, which need not connect at once.
@@ -61,13 +61,13 @@ class Search:
         self._clock = clock
         self._entropy = entropy
         self._sleep = sleep
-        self._lines: dict[str, _DialledMember] = {}
+        self._dialled: dict[str, _DialledMember] = {}
         self._leader = ""  # according to a member
         self._next_dial = 0.0
         self.redial = False  # set when the open channels have an outdated certificate
 
     async def next(self, members: Sequence[str], connect_s: float = 0.0) -> tuple[str, grpc.aio.Channel]:
-        """The member to ask for a session, and its channel; the reported leader comes first.
+        """Return the member to ask for a session, and its channel; the reported leader comes first.
 
         `connect_s`: how long a connection is expected to take, where many agents dial at once.
         """
@@ -77,43 +77,43 @@ class Search:
                 await self.end(self._leader)
             now = self._clock.monotonic()
             for address in dict.fromkeys((self._leader, *members) if self._leader else members):
-                line = self._lines.get(address)
-                if line is None:
+                member = self._dialled.get(address)
+                if member is None:
                     if now < self._next_dial and address != self._leader:
                         continue
-                    line = self._lines[address] = _DialledMember(self._connect(address), now)
+                    member = self._dialled[address] = _DialledMember(self._connect(address), now)
                     self._next_dial = now + max(NEXT_S, connect_s)
-                if now >= line.due and line.is_settled:
-                    return address, line.channel
+                if now >= member.due and member.is_settled:
+                    return address, member.channel
             await self._sleep(POLL_S)
 
     def refused(self, address: str, leader: str, retry_after: float = 0.0) -> None:
-        """The member refused the session; `leader`: the leader according to that member, "" if it knows none.
+        """Record that a member refused the session. `leader` is the leader that it named, or "".
 
-        A leader that has too much to do says after how many seconds to ask again.
+        `retry_after` is the delay in seconds that an overloaded leader requested.
         """
-        now, line = self._clock.monotonic(), self._lines[address]
-        pause = max(line.pause, retry_after)
-        line.due = now + pause * (0.5 + self._entropy.jitter() / 2)
-        if leader in self._lines:  # until that one may be asked again, this one would only name it again
-            line.due = max(line.due, self._lines[leader].due)
-        line.pause = min(MAX_PAUSE_S, 2 * line.pause)
+        now, member = self._clock.monotonic(), self._dialled[address]
+        pause = max(member.pause, retry_after)
+        member.due = now + pause * (0.5 + self._entropy.jitter() / 2)
+        if leader in self._dialled:  # asking this member before the leader is due would only repeat the redirect
+            member.due = max(member.due, self._dialled[leader].due)
+        member.pause = min(MAX_PAUSE_S, 2 * member.pause)
         self._next_dial = now
         self._leader = leader
 
     async def found(self, address: str) -> None:
-        """There is a session: the other connections are closed."""
-        others = [self._lines.pop(other) for other in list(self._lines) if other != address]
-        for line in others:
-            await _close(line)
+        """Close all connections except the one that has a session."""
+        others = [self._dialled.pop(other) for other in list(self._dialled) if other != address]
+        for member in others:
+            await _close(member)
 
     async def end(self, leader: str = "") -> None:
-        """The session is over, or the search was stopped; `leader`: the member to dial first next time."""
+        """Close all connections. `leader` is the member to dial first in the next search."""
         self._leader, self._next_dial = leader, 0.0
-        while self._lines:
-            await _close(self._lines.popitem()[1])
+        while self._dialled:
+            await _close(self._dialled.popitem()[1])
 
 
-async def _close(line: _DialledMember) -> None:
+async def _close(member: _DialledMember) -> None:
     with suppress(Exception):
-        await line.channel.close()
+        await member.channel.close()

@@ -1,9 +1,9 @@
 """Reports the state of the node and its pods to the control plane, until each change is acknowledged.
 
-A change waits briefly for others (urgent changes wait less), then one report carries
-them all, each pod's newest status once. One report is under way at a time, so while the log is slow reports grow
-larger instead of more. What was acknowledged is remembered and not sent again; what was not acknowledged when a
-session ended is sent in the next one. Events travel in reports of their own and never hold up a status.
+Changes are batched for a short window (shorter for urgent ones), and a report carries each pod's latest status. Only one
+report is in flight at a time, so a slow control plane gets larger reports instead of more. An acknowledged status is not
+sent again in the same session. An unacknowledged report is resent in the next session. Events are sent in separate
+reports and never delay a status.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from node.metrics import NodeMetrics
 from steersman.v1 import node_pb2
 
-URGENT_WINDOW_S = 0.015  # readiness, ends: long enough to gather what happens together, too short to be noticed
+URGENT_WINDOW_S = 0.015  # for readiness changes and exits: batches simultaneous changes without a visible delay
 PLAIN_WINDOW_S = 0.25  # intermediate states that are mostly overtaken before anybody reads them
 FULL_STORE_WINDOW_S = 5.0  # replaces the plain window while the store has no space for reports
 EVENT_WINDOW_S = 1.0  # events are for people; later is cheaper
@@ -52,45 +52,45 @@ class Reporter:
         self._sleep = sleep
         self._dirty: dict[str, None] = {}
         self._urgent = asyncio.Event()
-        self._any = asyncio.Event()
+        self._has_changes = asyncio.Event()
         self._acknowledged: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
         self._in_flight: node_pb2.StatusReport | None = None
         self._is_store_full = False
-        self._free = asyncio.Event()
-        self._free.set()
+        self._can_send = asyncio.Event()
+        self._can_send.set()
         self._sequence = 0
         self._events: list[bytes] = []
         self._events_ready = asyncio.Event()
-        self._events_flight: tuple[int, list[bytes]] = (0, [])
+        self._events_in_flight: tuple[int, list[bytes]] = (0, [])
         self._node_status: bytes | None = None
         self._drivers: node_pb2.CSIDrivers | None = None
         self._grown: dict[str, node_pb2.GrownClaim] = {}  # by uid
-        # The control plane has this status of the node.
+        # Called with each node status that the control plane acknowledges.
         self.on_node_acknowledged: Callable[[bytes], None] = lambda _: None
 
     # --- changes to report ---
 
     def changed(self, uid: str, urgent: bool) -> None:
-        """A pod's state changed."""
+        """Queue a pod's status."""
         self._dirty[uid] = None
-        self._any.set()
+        self._has_changes.set()
         if urgent:
             self._urgent.set()
 
     def node_changed(self, status: bytes) -> None:
-        """The node's own status changed."""
+        """Queue the node's status as urgent."""
         self._node_status = status
-        self._any.set()
+        self._has_changes.set()
         self._urgent.set()
 
     def drivers_changed(self, drivers: node_pb2.CSIDrivers) -> None:
-        """The node's registered volume drivers changed."""
+        """Queue the list of registered CSI drivers."""
         self._drivers = drivers
-        self._any.set()
+        self._has_changes.set()
 
     def claim_grown(self, claim: node_pb2.GrownClaim) -> None:
         self._grown[claim.uid] = claim
-        self._any.set()
+        self._has_changes.set()
 
     def event(self, document: bytes) -> None:
         self._events.append(document)
@@ -99,42 +99,42 @@ class Reporter:
         self._events_ready.set()
 
     def forget(self, uid: str) -> None:
-        """The pod is gone from here and from the API."""
+        """Drop the state of a pod that is gone from the node and the API."""
         self._dirty.pop(uid, None)
         self._acknowledged.pop(uid, None)
 
     def is_idle(self) -> bool:
         """Whether no status waits to be sent or acknowledged."""
-        return not self._any.is_set() and self._free.is_set()
+        return not self._has_changes.is_set() and self._can_send.is_set()
 
     # --- sessions ---
 
     def begin(self, uids: list[str]) -> None:
-        """A session is up: everything is reported again, because the fate of the last one's reports is unknown."""
+        """Report everything again in a new session, because the last session's reports may have been lost."""
         self._acknowledged.clear()
         if self._in_flight is not None:
             self._requeue(self._in_flight)
             self._in_flight = None
-        number, events = self._events_flight
+        number, events = self._events_in_flight
         if number:
             self._events[:0] = events
-            self._events_flight = (0, [])
+            self._events_in_flight = (0, [])
         if self._events:
             self._events_ready.set()
-        self._free.set()
+        self._can_send.set()
         for uid in uids:
             self.changed(uid, urgent=True)
 
     def acknowledged(self, ack: node_pb2.StatusAck) -> None:
-        """A report's writes are in the log, or were refused."""
-        if ack.sequence == self._events_flight[0]:
-            self._events_flight = (0, [])
+        """Handle the acknowledgement of a report. The report is queued again if the store was full."""
+        if ack.sequence == self._events_in_flight[0]:
+            self._events_in_flight = (0, [])
             self._events_ready.set()
         report = self._in_flight
         if report is None or report.sequence != ack.sequence:
             return
         self._in_flight = None
-        self._free.set()
+        self._can_send.set()
         self._is_store_full = any(error.reason == "InsufficientStorage" for error in ack.errors)
         if self._is_store_full:
             self._requeue(report)
@@ -153,22 +153,22 @@ class Reporter:
             self._drivers = report.csi_drivers
         for claim in report.grown_claims:
             self._grown.setdefault(claim.uid, claim)
-        self._any.set()
+        self._has_changes.set()
 
     # --- the tasks ---
 
     async def run(self, observe: Observe) -> None:
         """Report statuses until cancelled."""
         while True:
-            await self._any.wait()
-            await self._free.wait()
+            await self._has_changes.wait()
+            await self._can_send.wait()
             await self._gather()
-            self._any.clear()
+            self._has_changes.clear()
             self._urgent.clear()
             report = self._report(observe)
             if report is None:
                 continue
-            self._free.clear()
+            self._can_send.clear()
             self._in_flight = report
             self._send(node_pb2.AgentMessage(status=report))  # without a session, `begin` queues it again
 
@@ -218,13 +218,13 @@ class Reporter:
             await self._events_ready.wait()
             await self._sleep(EVENT_WINDOW_S)
             self._events_ready.clear()
-            if self._events_flight[0] or not self._events:
+            if self._events_in_flight[0] or not self._events:
                 continue
             batch, self._events = self._events[:MAX_EVENTS], self._events[MAX_EVENTS:]
             self._sequence += 1
             report = node_pb2.StatusReport(sequence=self._sequence, events_json=batch)
             if self._send(node_pb2.AgentMessage(status=report)):
-                self._events_flight = (self._sequence, batch)
+                self._events_in_flight = (self._sequence, batch)
             else:
                 self._events[:0] = batch
             if len(self._events) >= MAX_EVENTS:

@@ -1,8 +1,7 @@
 """Keeps one pod's failure from spreading: loops that restart, dedicated threads, and concurrency slots that expire.
 
-Everything that the agent does for one pod may fail or hang: its disk is full, a server behind one of its volumes is
-gone, the runtime does not answer about it. The other pods of the node share with it the event loop, the loops that
-serve them all, and the bounds on how much is done at once; here is how each of these is shared safely.
+Any operation for a pod may fail or hang: a full disk, an unreachable storage server, an unresponsive runtime. All pods
+share the event loop, the agent's background loops and the concurrency limits. These helpers make that sharing safe.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ InThread = Callable[..., Awaitable[Any]]
 
 
 async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sleep = asyncio.sleep) -> None:
-    """Run a loop until cancelled; when it fails that is logged, and it is started again after a pause that grows."""
+    """Run a loop until cancelled. After a failure, log it and restart the loop with exponential back-off."""
     pause, clock = FIRST_PAUSE_S, asyncio.get_running_loop().time
     while True:
         began = clock()
@@ -50,7 +49,7 @@ async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sl
 
 
 async def in_thread(function: Callable[..., T], *args: Any) -> T:
-    """Call a function that may wait for a disk, perhaps for ever, in a thread that nobody else needs."""
+    """Call a function in a dedicated thread, because it may block on a disk forever."""
     loop = asyncio.get_running_loop()
     future: asyncio.Future[T] = loop.create_future()
 
@@ -81,18 +80,18 @@ class Slots:
     def __init__(self, count: int, longest_s: float = SLOT_S) -> None:
         self._free = asyncio.Semaphore(count)
         self._longest_s = longest_s
-        self._held: dict[asyncio.Task[Any] | None, asyncio.TimerHandle] = {}
+        self._timers: dict[asyncio.Task[Any] | None, asyncio.TimerHandle] = {}
 
     async def __aenter__(self) -> None:
         await self._free.acquire()
         task = asyncio.current_task()
-        self._held[task] = asyncio.get_running_loop().call_later(self._longest_s, self._release, task)
+        self._timers[task] = asyncio.get_running_loop().call_later(self._longest_s, self._release, task)
 
     async def __aexit__(self, *error: object) -> None:
         self._release(asyncio.current_task())
 
     def _release(self, task: asyncio.Task[Any] | None) -> None:
-        timer = self._held.pop(task, None)
+        timer = self._timers.pop(task, None)
         if timer is not None:
             timer.cancel()
             self._free.release()

@@ -74,7 +74,7 @@ FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
 
 
 def render(readings: Readings, identity: Mapping[str, str]) -> str:
-    """The page. `identity` holds boot_id, machine_id and system_uuid, and os, kernel for the version."""
+    """Render the series. `identity` holds boot_id, machine_id, system_uuid, os and kernel."""
     page = Page(FAMILIES)
     at = readings.at.timestamp()
     page.add(
@@ -97,106 +97,112 @@ def _node(page: Page, node: NodeReading, identity: Mapping[str, str], at: float)
     page.add("machine_memory_bytes", machine, node.memory)
     page.add("machine_swap_bytes", machine, node.swap)
     page.add("machine_scrape_error", "", 0)
-    where = {"container": "", "id": "/", "image": "", "name": "", "namespace": "", "pod": ""}
-    _usage(page, where, node.cgroup)
-    _interfaces(page, where, node.interfaces)
-    _disk(page, where, node.disk, node.disk)
-    plain = labels(where)
-    page.add("container_last_seen", plain, at)
-    page.add("container_start_time_seconds", plain, node.started_at.timestamp())
+    base_labels = {"container": "", "id": "/", "image": "", "name": "", "namespace": "", "pod": ""}
+    _usage(page, base_labels, node.cgroup)
+    _interfaces(page, base_labels, node.interfaces)
+    _disk(page, base_labels, node.disk, node.disk)
+    label_text = labels(base_labels)
+    page.add("container_last_seen", label_text, at)
+    page.add("container_start_time_seconds", label_text, node.started_at.timestamp())
 
 
 def _pod(page: Page, pod: PodReading, at: float) -> None:
-    where = _labels("", pod.path, "", "", pod.namespace, pod.name)
-    plain = labels(where)
-    _usage(page, where, pod.cgroup)
-    _limits(page, plain, pod.cgroup)
-    _interfaces(page, where, pod.interfaces or ())
-    page.add("container_last_seen", plain, at)
-    page.add("container_start_time_seconds", plain, pod.started_at.timestamp())
+    base_labels = _labels("", pod.path, "", "", pod.namespace, pod.name)
+    label_text = labels(base_labels)
+    _usage(page, base_labels, pod.cgroup)
+    _limits(page, label_text, pod.cgroup)
+    _interfaces(page, base_labels, pod.interfaces or ())
+    page.add("container_last_seen", label_text, at)
+    page.add("container_start_time_seconds", label_text, pod.started_at.timestamp())
 
 
 def _container(page: Page, reading: ContainerReading, disk: Filesystem, at: float) -> None:
     container, cgroup = reading.container, reading.cgroup
     key = container.key
-    where = _labels(key.container, reading.path, container.image, container.id, key.namespace, key.pod)
-    plain = labels(where)
-    _usage(page, where, cgroup)
-    _limits(page, plain, cgroup)
-    page.add("container_file_descriptors", plain, reading.files)
-    page.add("container_sockets", plain, reading.sockets)
-    page.add("container_processes", plain, cgroup.processes)
-    page.add("container_threads", plain, cgroup.threads)
-    page.add("container_threads_max", plain, cgroup.threads_max)
+    base_labels = _labels(key.container, reading.path, container.image, container.id, key.namespace, key.pod)
+    label_text = labels(base_labels)
+    _usage(page, base_labels, cgroup)
+    _limits(page, label_text, cgroup)
+    page.add("container_file_descriptors", label_text, reading.files)
+    page.add("container_sockets", label_text, reading.sockets)
+    page.add("container_processes", label_text, cgroup.processes)
+    page.add("container_threads", label_text, cgroup.threads)
+    page.add("container_threads_max", label_text, cgroup.threads_max)
     if reading.layer is not None:
-        _disk(page, where, reading.layer, disk)
-    page.add("container_last_seen", plain, at)
-    page.add("container_start_time_seconds", plain, container.started_at.timestamp())
+        _disk(page, base_labels, reading.layer, disk)
+    page.add("container_last_seen", label_text, at)
+    page.add("container_start_time_seconds", label_text, container.started_at.timestamp())
 
 
 def _labels(container: str, path: str, image: str, name: str, namespace: str, pod: str) -> dict[str, str]:
     return {"container": container, "id": path, "image": image, "name": name, "namespace": namespace, "pod": pod}
 
 
-def _usage(page: Page, where: Mapping[str, str], cgroup: Cgroup) -> None:
-    plain = labels(where)
+def _usage(page: Page, base_labels: Mapping[str, str], cgroup: Cgroup) -> None:
+    label_text = labels(base_labels)
     add = page.add
-    add("container_cpu_usage_seconds_total", labels({**where, "cpu": "total"}), _seconds(cgroup.cpu_ns))
-    add("container_cpu_user_seconds_total", plain, _seconds(cgroup.cpu_user_ns))
-    add("container_cpu_system_seconds_total", plain, _seconds(cgroup.cpu_system_ns))
-    add("container_memory_usage_bytes", plain, cgroup.memory_usage)
-    add("container_memory_working_set_bytes", plain, cgroup.working_set)
-    add("container_memory_rss", plain, cgroup.rss)
-    add("container_memory_cache", plain, cgroup.cache)
-    add("container_memory_mapped_file", plain, cgroup.mapped_file)
-    add("container_memory_swap", plain, cgroup.swap)
-    add("container_memory_kernel_usage", plain, cgroup.kernel)
+    add("container_cpu_usage_seconds_total", labels({**base_labels, "cpu": "total"}), _seconds(cgroup.cpu_ns))
+    add("container_cpu_user_seconds_total", label_text, _seconds(cgroup.cpu_user_ns))
+    add("container_cpu_system_seconds_total", label_text, _seconds(cgroup.cpu_system_ns))
+    add("container_memory_usage_bytes", label_text, cgroup.memory_usage)
+    add("container_memory_working_set_bytes", label_text, cgroup.working_set)
+    add("container_memory_rss", label_text, cgroup.rss)
+    add("container_memory_cache", label_text, cgroup.cache)
+    add("container_memory_mapped_file", label_text, cgroup.mapped_file)
+    add("container_memory_swap", label_text, cgroup.swap)
+    add("container_memory_kernel_usage", label_text, cgroup.kernel)
     if cgroup.memory_peak:
-        add("container_memory_max_usage_bytes", plain, cgroup.memory_peak)
-    add("container_memory_failcnt", plain, cgroup.failures)
+        add("container_memory_max_usage_bytes", label_text, cgroup.memory_peak)
+    add("container_memory_failcnt", label_text, cgroup.failures)
     for kind, count in (("pgfault", cgroup.page_faults), ("pgmajfault", cgroup.major_page_faults)):
-        add("container_memory_failures_total", labels({**where, "failure_type": kind, "scope": "hierarchy"}), count)
-    add("container_oom_events_total", plain, cgroup.oom_kills)
+        add(
+            "container_memory_failures_total",
+            labels({**base_labels, "failure_type": kind, "scope": "hierarchy"}),
+            count,
+        )
+    add("container_oom_events_total", label_text, cgroup.oom_kills)
     for name, amount in (
         ("reads_bytes", cgroup.read_bytes),
         ("reads", cgroup.reads),
         ("writes_bytes", cgroup.written_bytes),
         ("writes", cgroup.writes),
     ):
-        add(f"container_fs_{name}_total", labels({**where, "device": ""}), amount)
+        add(f"container_fs_{name}_total", labels({**base_labels, "device": ""}), amount)
 
 
-def _limits(page: Page, plain: str, cgroup: Cgroup) -> None:
+def _limits(page: Page, label_text: str, cgroup: Cgroup) -> None:
     if cgroup.cpu_quota_us:
-        page.add("container_spec_cpu_quota", plain, cgroup.cpu_quota_us)
-        page.add("container_cpu_cfs_periods_total", plain, cgroup.periods)
-        page.add("container_cpu_cfs_throttled_periods_total", plain, cgroup.throttled_periods)
-        page.add("container_cpu_cfs_throttled_seconds_total", plain, _seconds(cgroup.throttled_ns))
-    page.add("container_spec_cpu_period", plain, cgroup.cpu_period_us)
-    page.add("container_spec_cpu_shares", plain, cgroup.cpu_shares)
-    page.add("container_spec_memory_limit_bytes", plain, cgroup.memory_limit)
-    page.add("container_spec_memory_reservation_limit_bytes", plain, cgroup.memory_reservation)
+        page.add("container_spec_cpu_quota", label_text, cgroup.cpu_quota_us)
+        page.add("container_cpu_cfs_periods_total", label_text, cgroup.periods)
+        page.add("container_cpu_cfs_throttled_periods_total", label_text, cgroup.throttled_periods)
+        page.add("container_cpu_cfs_throttled_seconds_total", label_text, _seconds(cgroup.throttled_ns))
+    page.add("container_spec_cpu_period", label_text, cgroup.cpu_period_us)
+    page.add("container_spec_cpu_shares", label_text, cgroup.cpu_shares)
+    page.add("container_spec_memory_limit_bytes", label_text, cgroup.memory_limit)
+    page.add("container_spec_memory_reservation_limit_bytes", label_text, cgroup.memory_reservation)
 
 
-def _interfaces(page: Page, where: Mapping[str, str], interfaces: Sequence[Interface]) -> None:
+def _interfaces(page: Page, base_labels: Mapping[str, str], interfaces: Sequence[Interface]) -> None:
     for interface in interfaces:
-        plain = labels({**where, "interface": interface.name})
-        for way, of in (("receive", "rx"), ("transmit", "tx")):
+        label_text = labels({**base_labels, "interface": interface.name})
+        for direction, prefix in (("receive", "rx"), ("transmit", "tx")):
             for name, counter in (
                 ("bytes", "bytes"),
                 ("packets", "packets"),
                 ("errors", "errors"),
                 ("packets_dropped", "dropped"),
             ):
-                page.add(f"container_network_{way}_{name}_total", plain, getattr(interface, f"{of}_{counter}"))
+                page.add(
+                    f"container_network_{direction}_{name}_total", label_text, getattr(interface, f"{prefix}_{counter}")
+                )
 
 
-def _disk(page: Page, where: Mapping[str, str], taken: Filesystem, disk: Filesystem) -> None:
-    plain = labels({**where, "device": ""})
-    page.add("container_fs_usage_bytes", plain, taken.used)
-    page.add("container_fs_limit_bytes", plain, disk.capacity)
-    page.add("container_fs_inodes_total", plain, disk.inodes)
-    page.add("container_fs_inodes_free", plain, disk.inodes_free)
+def _disk(page: Page, base_labels: Mapping[str, str], usage: Filesystem, disk: Filesystem) -> None:
+    label_text = labels({**base_labels, "device": ""})
+    page.add("container_fs_usage_bytes", label_text, usage.used)
+    page.add("container_fs_limit_bytes", label_text, disk.capacity)
+    page.add("container_fs_inodes_total", label_text, disk.inodes)
+    page.add("container_fs_inodes_free", label_text, disk.inodes_free)
 
 
 def _seconds(nanoseconds: int) -> float:

@@ -7,7 +7,7 @@ are sent again, with their age, when a session begins: a new leader need not wai
 The sampler also notices OOM kills in containers that continue to run. On cgroup v1 the kernel kills only one process, and
 nothing else would report that.
 
-Cheap by reading a few files for each container, all in one thread.
+A round reads only a few files per container, all in one thread.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ Send = Callable[[node_pb2.AgentMessage], bool]
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """CPU time of something at a monotonic time."""
+    """A CPU time counter at a monotonic time."""
 
     at: float
     cpu_ns: int
 
 
 def usage(cgroup: Cgroup, at: float, before: Reading | None) -> node_pb2.UsageSample:
-    """A sample, against the reading before it; without a window when there is none, or the counter fell."""
+    """Build a sample. It has no rate window if there is no previous reading or the counter has decreased."""
     sample = node_pb2.UsageSample(cpu_ns=cgroup.cpu_ns, memory_bytes=cgroup.working_set)
     if before is not None and at > before.at and cgroup.cpu_ns >= before.cpu_ns:
         sample.window_ms = max(1, round((at - before.at) * 1e3))
@@ -83,15 +83,15 @@ class Sampler:
 
     async def run(self) -> None:
         """Sample until cancelled."""
-        await self._try()
+        await self._try_sample()
         await self._sleep(min(FIRST_S, self.interval_s))  # a second reading soon: the node's first rates
         due = self._clock.monotonic()
         while True:
-            await self._try()
+            await self._try_sample()
             due = max(due + self.interval_s, self._clock.monotonic())
             await self._sleep(due - self._clock.monotonic())
 
-    async def _try(self) -> None:
+    async def _try_sample(self) -> None:
         try:
             await self.sample()
         except RuntimeFailure as error:
@@ -102,29 +102,29 @@ class Sampler:
     async def sample(self) -> node_pb2.ResourceSamples:
         """Measure once, and send it if there is a session. Raises RuntimeFailure."""
         running = [container for container in await self._runtime.containers() if container.running]
-        known = self._oom_kills
-        taken, samples = await asyncio.to_thread(self._measure, running)
+        previous_kills = self._oom_kills
+        sampled_at, samples = await asyncio.to_thread(self._measure, running)
         for container in running:
             kills = self._oom_kills.get(container.id, 0)
             # Kills from before the agent started were reported by the previous agent.
-            if kills > known.get(container.id, 0 if container.started_at >= self._began else kills):
+            if kills > previous_kills.get(container.id, 0 if container.started_at >= self._began else kills):
                 self._oom_killed(container.key)
         samples.claims.extend(self._claims())
-        self._last = taken, samples
+        self._last = sampled_at, samples
         self._send(node_pb2.AgentMessage(samples=samples))
         return samples
 
     def session_began(self) -> None:
         """Send the last samples to the current leader."""
         if self._last is not None:
-            taken, samples = self._last
-            again = node_pb2.ResourceSamples()
-            again.CopyFrom(samples)
-            again.age_ms = round((self._clock.monotonic() - taken) * 1e3)
-            self._send(node_pb2.AgentMessage(samples=again))
+            sampled_at, samples = self._last
+            resent = node_pb2.ResourceSamples()
+            resent.CopyFrom(samples)
+            resent.age_ms = round((self._clock.monotonic() - sampled_at) * 1e3)
+            self._send(node_pb2.AgentMessage(samples=resent))
 
     def _measure(self, running: Sequence[Container]) -> tuple[float, node_pb2.ResourceSamples]:
-        """In a thread."""
+        """Read the cgroups, and return the time and the samples. Blocks."""
         samples = node_pb2.ResourceSamples(interval_ms=round(self.interval_s * 1e3))
         before, self._before = self._before, {}
         self._oom_kills = {}
@@ -136,16 +136,16 @@ class Sampler:
             if cgroup is None:
                 continue  # it has exited meanwhile
             at = self._clock.monotonic()
-            known = before.get(container.id)
-            if known is None:
+            previous = before.get(container.id)
+            if previous is None:
                 age = (wall - container.started_at).total_seconds()
-                known = Reading(at - age, 0) if age >= MIN_WINDOW_S else None
+                previous = Reading(at - age, 0) if age >= MIN_WINDOW_S else None
             self._before[container.id] = Reading(at, cgroup.cpu_ns)
             self._oom_kills[container.id] = cgroup.oom_kills
             pod = pods.get(key.pod_uid)
             if pod is None:
                 pod = pods[key.pod_uid] = samples.pods.add(namespace=key.namespace, name=key.pod, uid=key.pod_uid)
-            pod.containers.add(name=key.container, usage=usage(cgroup, at, known))
+            pod.containers.add(name=key.container, usage=usage(cgroup, at, previous))
         node = self._host.node()
         at = self._clock.monotonic()
         if node is not None:

@@ -52,7 +52,9 @@ MakeNetwork = Callable[[NetworkRecord], PodNetworking]
 
 
 def network_record(welcome: node_pb2.Welcome, previous: NetworkRecord | None) -> NetworkRecord:
-    """The network settings in a Welcome. A leader of an earlier release changes neither the protection nor the ranges."""
+    """Return the network settings in a Welcome. A leader of an earlier release changes neither the protection nor the
+    ranges.
+    """
     record = NetworkRecord(
         welcome.pod_cidr, welcome.cluster_cidr, welcome.service_cidr, welcome.dns_ip, welcome.cluster_domain
     )
@@ -106,9 +108,9 @@ class Networking:
         self._sleep = sleep
         self._network: PodNetworking | None = None
         self._outdated = asyncio.Event()
-        self._looks = itertools.count(1)
-        self._changes = self._done = 0  # changes, and how many of them have been applied
-        self._turn = asyncio.Condition()
+        self._view_numbers = itertools.count(1)
+        self._changes = self._applied = 0  # changes, and how many of them have been applied
+        self._progress = asyncio.Condition()
         self._broken = asyncio.Event()
 
     async def restore(self) -> None:
@@ -118,7 +120,7 @@ class Networking:
             await self._start(facts)
 
     async def set_ranges(self, facts: NetworkRecord) -> None:
-        """The control plane says what the ranges are."""
+        """Save and apply the network settings from the control plane."""
         if facts != self.facts or self.problem:
             self._checkpoint.save_network(facts)
             await self._start(facts)
@@ -135,7 +137,8 @@ class Networking:
             if facts.protection.encrypt:
                 self._encrypting.set()
             self._addresses.serve(facts.pod_cidr)
-            self._link(gateway(facts.pod_cidr), "/proc/self/ns/net")  # the proxy's own: of clients that are the host
+            # the proxy uses its own namespace for the host's clients
+            self._link(gateway(facts.pod_cidr), "/proc/self/ns/net")
         except Exception as error:
             problem = str(error) or repr(error)
             if problem != self.problem:
@@ -208,24 +211,24 @@ class Networking:
     # --- Services, routes, DNS ---
 
     def outdated(self) -> None:
-        """Nodes, Services, EndpointSlices, Namespaces, or what NetworkPolicies look at changed."""
+        """Request a sync, after a change to Nodes, Services, EndpointSlices, Namespaces or NetworkPolicies' inputs."""
         self._changes += 1
         self._outdated.set()
 
     async def wait_until_synced(self) -> None:
         """Wait until all changes so far are applied, but not for ever: a broken network must not hold up pods."""
         changes = self._changes
-        if self._done >= changes or self._network is None:
+        if self._applied >= changes or self._network is None:
             return
         with suppress(TimeoutError):
-            async with asyncio.timeout(SYNC_TIMEOUT_S), self._turn:
-                await self._turn.wait_for(lambda: self._done >= changes)
+            async with asyncio.timeout(SYNC_TIMEOUT_S), self._progress:
+                await self._progress.wait_for(lambda: self._applied >= changes)
 
-    async def _followed(self, changes: int) -> None:
+    async def _mark_applied(self, changes: int) -> None:
         """Wake those waiting for these changes."""
-        async with self._turn:
-            self._done = changes
-            self._turn.notify_all()
+        async with self._progress:
+            self._applied = changes
+            self._progress.notify_all()
 
     def _view(
         self, mesh_modes: Mapping[str, str], node_endpoints: Mapping[str, frozenset[NodeEndpoint]]
@@ -250,7 +253,7 @@ class Networking:
             peers=dict(objects["PodPeer"]),
             namespaces=dict(objects["Namespace"]),
             pod_cidrs=frozenset(node.spec.pod_cidr for node in objects["Node"].values() if "." in node.spec.pod_cidr),
-            number=next(self._looks),
+            number=next(self._view_numbers),
         )
 
     async def run(self, mesh_modes: Callable[[], Mapping[str, str]] = dict) -> None:
@@ -266,10 +269,10 @@ class Networking:
                 if self._network is not None:
                     node_endpoints = await self._balancers.endpoints() if self._balancers else {}
                     await self._network.sync(self._view(mesh_modes(), node_endpoints))
-                    await self._followed(changes)
+                    await self._mark_applied(changes)
                     continue
             except Exception:
                 log.exception("cannot sync the pod network, will retry")
-                await self._followed(changes)
+                await self._mark_applied(changes)
             await self._sleep(RETRY_S)
             self._outdated.set()

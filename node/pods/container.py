@@ -77,7 +77,7 @@ class ContainerWorker:
     # --- the loop ---
 
     def _restarts(self, exit_code: int) -> bool:
-        """Whether another instance follows one that ended so."""
+        """Whether the container is restarted after this exit code."""
         if self._ephemeral or (self.init and exit_code == 0 and not is_sidecar(self.spec)):
             return False
         return backoff.restarts(self.spec, self.pod.pod.spec.restart_policy, exit_code)
@@ -101,20 +101,20 @@ class ContainerWorker:
                     await self._host.sleep(backoff.setup_delay(failures))
         except Stopping:
             if isinstance(self.local.state, Waiting) and self.local.last is not None:
-                self.local.state = self.local.last  # it was between two instances: what it was stays true
+                self.local.state = self.local.last  # it was waiting to restart, so report its last exit
 
     async def _run_instance(self) -> None:
-        """One instance, from its start to its end."""
+        """Run one instance from start to exit."""
         container = await self._adopt_or_start()
         if container is None:
             return  # it did not start, which counted as an instance
         podlogs.link(self._host.node.logs_root, container)
-        await self._retire(container, await self._live(container))
+        await self._retire(container, await self._supervise(container))
         if self.pod.stopping:
             raise Stopping
 
     async def _adopt_or_start(self) -> rt.Container | None:
-        """A running instance: the one that a former agent started, or a new one. None: it failed to start."""
+        """Adopt the previous agent's instance, or start a new one. Return None if the start failed."""
         while True:
             try:
                 adopted = await self._adopt()
@@ -146,14 +146,14 @@ class ContainerWorker:
         return self.local.container_id.startswith(self._key().stem) and not isinstance(self.local.state, Running)
 
     async def _adopt(self) -> rt.Container | None:
-        """The instance that is in the runtime already, or an account of how one was lost."""
+        """Return the instance that already exists in the runtime, if any. Record an exit for a lost instance."""
         key = self._key()
-        mine = [
+        instances = [
             container
             for container in await self._host.runtime.containers()
             if container.key.pod_uid == key.pod_uid and container.key.container == key.container
         ]
-        for container in mine:
+        for container in instances:
             newer = container.key.attempt - key.attempt  # a full disk may have kept the attempt from the record
             if newer > 0 or (newer == 0 and not self._consumed):
                 self.local.attempt += newer
@@ -191,9 +191,11 @@ class ContainerWorker:
 
     async def _back_off(self, delay: float) -> None:
         pod = self.pod.pod
-        whole = backoff.restart_delay(self.local.crashes)
-        where = f"container={self.spec.name} pod={pod.name}_{pod.namespace}({pod.uid})"
-        self._waiting("CrashLoopBackOff", f"back-off {go_duration(whole)} restarting failed {where}", urgent=True)
+        full_delay = backoff.restart_delay(self.local.crashes)
+        subject = f"container={self.spec.name} pod={pod.name}_{pod.namespace}({pod.uid})"
+        self._waiting(
+            "CrashLoopBackOff", f"back-off {go_duration(full_delay)} restarting failed {subject}", urgent=True
+        )
         self.event(
             "BackOff",
             f"Back-off restarting failed container {self.spec.name} in pod {pod.name}_{pod.namespace}({pod.uid})",
@@ -211,8 +213,8 @@ class ContainerWorker:
             if reason == rt.ERR_IMAGE_PULL:
                 self.event("Failed", f'Failed to pull image "{image}": {message}', warning=True)
             else:
-                named = {rt.INVALID_IMAGE_NAME: "InspectFailed"}  # as Kubernetes names its events
-                self.event(named.get(reason, reason), message, warning=True)
+                event_reasons = {rt.INVALID_IMAGE_NAME: "InspectFailed"}  # as Kubernetes names its events
+                self.event(event_reasons.get(reason, reason), message, warning=True)
             self.event("Failed", f"Error: {reason}", warning=True)
             self._waiting(reason, message, urgent=True)
             delay = backoff.retry_delay(self._failures)
@@ -243,8 +245,8 @@ class ContainerWorker:
         host, local, pod_level = self._host, self.local, self.pod.pod.spec.resources
         local.healthcheck = healthcheck.resolve(options_for(self.pod.pod, spec), spec, image.healthcheck)
         local.health = "Starting" if local.healthcheck is not None else ""
-        again = self._consumed
-        if again:
+        is_restart = self._consumed
+        if is_restart:
             local.attempt += 1
         try:
             assert self.pod.sandbox is not None
@@ -253,9 +255,9 @@ class ContainerWorker:
             )
             container_spec = await self.pod.unless_stopping(building)
         except BaseException:
-            local.attempt -= again
+            local.attempt -= is_restart
             raise
-        if again:
+        if is_restart:
             local.restart_count += 1
         elif message := image_volume_warning(self.pod.pod, spec, container_spec):
             self.event("ImageVolumeNotKept", message, warning=True)
@@ -271,7 +273,7 @@ class ContainerWorker:
             began = host.clock.monotonic()
             container = await host.runtime.start_container(container_spec)
         host.metrics.phase.labels("start").observe(host.clock.monotonic() - began)
-        if again:
+        if is_restart:
             host.metrics.restarts.inc()
         self.event("Created", f"Created container: {spec.name}")
         self.event("Started", f"Started container {spec.name}")
@@ -282,7 +284,7 @@ class ContainerWorker:
 
     # --- while it runs ---
 
-    async def _live(self, container: rt.Container) -> rt.Exit:
+    async def _supervise(self, container: rt.Container) -> rt.Exit:
         """Manage a running instance until it exits."""
         local, spec = self.local, self.spec
         adopted = local.container_id == container.id and isinstance(local.state, Running)
@@ -309,10 +311,10 @@ class ContainerWorker:
             self._instance.stop_soon(None, reason)
 
     def replace(self, spec: Container) -> bool:
-        """Follow a changed document; True when the instance must be replaced because its image changed."""
-        other = spec.image != self.spec.image
+        """Update the spec. Return True if the running instance must be replaced because its image changed."""
+        image_changed = spec.image != self.spec.image
         self.spec = spec
-        return other and isinstance(self.local.state, Running)
+        return image_changed and isinstance(self.local.state, Running)
 
     # --- the end of an instance ---
 
@@ -341,7 +343,7 @@ class ContainerWorker:
         self._ended(container.id, ended, rfc3339(container.started_at), ran_s)
         await self._host.exits.remove(container.id)
 
-    def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran: float) -> None:
+    def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran_s: float) -> None:
         """Record how an instance ended, and whether another will follow."""
         self.running.clear()
         message = termination.message(self._host, self.spec, self._key(), ended)
@@ -354,7 +356,7 @@ class ContainerWorker:
             signal=0,
             container_id=container_id,
         )
-        self._record_exit(terminated, ran)
+        self._record_exit(terminated, ran_s)
 
     def _failed_to_start(self, error: rt.RuntimeFailure) -> None:
         """An instance that the runtime could not start counts as one that ended (the kubelet's StartError)."""
@@ -373,7 +375,7 @@ class ContainerWorker:
             0.0,
         )
 
-    def _record_exit(self, terminated: Terminated, ran: float) -> None:
+    def _record_exit(self, terminated: Terminated, ran_s: float) -> None:
         local = self.local
         local.state = terminated
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
@@ -388,13 +390,13 @@ class ContainerWorker:
         local.ready = self.init and local.done and terminated.exit_code == 0
         local.started = False
         # A container that is done has no back-off when a restart of all containers runs it again.
-        local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran)
+        local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran_s)
         kind = "ephemeral_container" if self._ephemeral else "init_container" if self.init else "container"
         self._host.metrics.terminations.labels(kind, terminated.exit_code, terminated.reason).inc()
         termination.forget_old_logs(self._host, self._key())
         self.pod.changed(urgent=True)
 
-    # --- small things ---
+    # --- helpers ---
 
     def _waiting(self, reason: str, message: str = "", *, urgent: bool = False) -> None:
         local = self.local

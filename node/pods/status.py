@@ -64,21 +64,21 @@ def _uninitialized(pod: Pod, local: PodLocal) -> list[str]:
 
 
 def phase(pod: Pod, local: PodLocal) -> str:
-    """Pending, Running, Succeeded or Failed by what the containers did and the pod's restart policy."""
+    """Return the pod's phase: Pending, Running, Succeeded or Failed."""
     if local.ended is not None and not _has_running_containers(local):
         return "Failed"
-    plain = [local.init.get(c.name) for c in pod.spec.init_containers if not is_sidecar(c)]
-    if any(state is not None and state.done and not state.succeeded for state in plain):
+    init_states = [local.init.get(c.name) for c in pod.spec.init_containers if not is_sidecar(c)]
+    if any(state is not None and state.done and not state.succeeded for state in init_states):
         return "Failed"
     if not initialized(pod, local) and not any(_ran(state) for state in local.containers.values()):
         return "Pending"
     states = [local.containers.get(container.name) for container in pod.spec.containers]
     if any(state is None or not _ran(state) for state in states):
         return "Pending"
-    known = [state for state in states if state is not None]
-    if local.ended is not None or not all(state.done for state in known):
+    present = [state for state in states if state is not None]
+    if local.ended is not None or not all(state.done for state in present):
         return "Running"
-    return "Succeeded" if all(state.succeeded for state in known) else "Failed"
+    return "Succeeded" if all(state.succeeded for state in present) else "Failed"
 
 
 def has_finished(pod: Pod, local: PodLocal) -> bool:
@@ -100,23 +100,23 @@ def _ran(state: ContainerLocal) -> bool:
     return state.last is not None or not isinstance(state.state, Waiting)
 
 
-def _verdicts(pod: Pod, local: PodLocal, now_phase: str) -> dict[str, Verdict]:
+def _verdicts(pod: Pod, local: PodLocal, current_phase: str) -> dict[str, Verdict]:
     verdicts: dict[str, Verdict] = {READY_TO_START: (local.sandbox_ready, "", "")}
     if _can_restart_all(pod):
-        verdicts[ALL_RESTARTING] = _restart_verdict(local, now_phase)
-    if now_phase == "Succeeded":
+        verdicts[ALL_RESTARTING] = _restart_verdict(local, current_phase)
+    if current_phase == "Succeeded":
         completed = (False, "PodCompleted", "")
         return verdicts | {INITIALIZED: (True, "PodCompleted", ""), READY: completed, CONTAINERS_READY: completed}
     waiting = _uninitialized(pod, local)
     verdicts[INITIALIZED] = (
         (False, "ContainersNotInitialized", f"containers with incomplete status: [{' '.join(waiting)}]")
-        if waiting and now_phase != "Running"
+        if waiting and current_phase != "Running"
         else (True, "", "")
     )
-    if now_phase == "Failed" or local.ended is not None:
+    if current_phase == "Failed" or local.ended is not None:
         failed = (False, "PodFailed", "")
         return verdicts | {READY: failed, CONTAINERS_READY: failed}
-    unready = [name for name, state in _counted(pod, local) if state is None or not state.ready]
+    unready = [name for name, state in _readiness_containers(pod, local) if state is None or not state.ready]
     containers = (False, "ContainersNotReady", f"containers with unready status: [{' '.join(unready)}]")
     gates = _closed_gates(pod)
     if unready:
@@ -137,16 +137,16 @@ def _can_restart_all(pod: Pod) -> bool:
     return any(rule.action == "RestartAllContainers" for spec in containers for rule in spec.restart_policy_rules)
 
 
-def _restart_verdict(local: PodLocal, now_phase: str) -> Verdict:
-    if now_phase in FINISHED:
-        return False, "PodCompleted" if now_phase == "Succeeded" else "PodFailed", ""
+def _restart_verdict(local: PodLocal, current_phase: str) -> Verdict:
+    if current_phase in FINISHED:
+        return False, "PodCompleted" if current_phase == "Succeeded" else "PodFailed", ""
     if local.restarting:
         return True, "RestartAllContainersStarted", "container exited with restart policy rule"
     return False, "", ""
 
 
-def _counted(pod: Pod, local: PodLocal) -> Iterable[tuple[str, ContainerLocal | None]]:
-    """The containers that readiness depends on: the plain ones, and sidecars."""
+def _readiness_containers(pod: Pod, local: PodLocal) -> Iterable[tuple[str, ContainerLocal | None]]:
+    """Yield the containers that count for readiness: sidecars and regular containers."""
     for container in pod.spec.init_containers:
         if is_sidecar(container):
             yield container.name, local.init.get(container.name)
@@ -211,7 +211,7 @@ def _container_status(container: Container, local: ContainerLocal | None, *, def
 
 
 def _mount_status(mount: VolumeMount) -> Document:
-    """A mount as it is: what is mounted below a read-only one may still be written, unless that was ruled out."""
+    """Return a VolumeMountStatus. Submounts of a read-only mount stay writable without recursiveReadOnly."""
     document: Document = {"name": mount.name, "mountPath": mount.mount_path}
     if mount.read_only:
         document |= {
@@ -222,7 +222,7 @@ def _mount_status(mount: VolumeMount) -> Document:
 
 
 def default_waiting_state(pod: Pod) -> Waiting:
-    """The state of a container whose turn has not come."""
+    """Return the state of a container that has not been started yet."""
     return Waiting("PodInitializing" if pod.spec.init_containers else "ContainerCreating")
 
 
@@ -237,15 +237,17 @@ def _resize_condition(kind: str, resize: ResizeLocal) -> Document:
 
 
 def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document:
-    """The PodStatus of a pod with its allocated resources. Keeps conditions' transition times in `local.conditions`."""
-    now_phase = phase(pod, local)
+    """Return the PodStatus of a pod with its allocated resources. Keeps conditions' transition times in
+    `local.conditions`.
+    """
+    current_phase = phase(pod, local)
     conditions: list[Document] = []
-    for kind, (holds, reason, message) in _verdicts(pod, local, now_phase).items():
-        status = "True" if holds else "False"
-        known = local.conditions.get(kind)
-        if known is None or known.status != status:
-            known = local.conditions[kind] = ConditionLocal(status, now)
-        condition: Document = {"type": kind, "status": status, "lastTransitionTime": known.since}
+    for kind, (is_true, reason, message) in _verdicts(pod, local, current_phase).items():
+        status = "True" if is_true else "False"
+        transition = local.conditions.get(kind)
+        if transition is None or transition.status != status:
+            transition = local.conditions[kind] = ConditionLocal(status, now)
+        condition: Document = {"type": kind, "status": status, "lastTransitionTime": transition.since}
         if reason:
             condition["reason"] = reason
         if message:
@@ -262,7 +264,7 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
         conditions.append({"type": "DisruptionTarget", "status": "True", "lastTransitionTime": since, **details})
 
     status_document: Document = {
-        "phase": now_phase,
+        "phase": current_phase,
         "conditions": conditions,
         "hostIP": host_ip,
         "hostIPs": [{"ip": host_ip}],
@@ -271,13 +273,13 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
     }
     if pod.metadata.generation:
         status_document["observedGeneration"] = pod.metadata.generation
-    if local.ended is not None and now_phase == "Failed":
+    if local.ended is not None and current_phase == "Failed":
         status_document["reason"], status_document["message"] = local.ended
         if local.ended[1].startswith(REJECTED):  # `get pods` would show a waiting container's reason instead
             return status_document
     if (allocated := pod_totals(pod)).requests:
         status_document["allocatedResources"] = allocated.requests
-        applied = pod if now_phase in FINISHED else applied_pod(pod, local)
+        applied = pod if current_phase in FINISHED else applied_pod(pod, local)
         status_document["resources"] = (allocated if applied is pod else pod_totals(applied)).to_dict()
     address = host_ip if pod.spec.host_network else local.ip
     if address:

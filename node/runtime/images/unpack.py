@@ -51,7 +51,7 @@ Chunks = Callable[[int], AsyncIterator[bytes]]  # some content from an offset on
 
 
 def chain_ids(diff_ids: Sequence[str]) -> list[str]:
-    """The names of the snapshots that a stack of layers makes, from the lowest up."""
+    """Return the names of the snapshots that a stack of layers makes, from the lowest up."""
     chain: list[str] = []
     for diff_id in diff_ids:
         below = f"{chain[-1]} {diff_id}" if chain else ""
@@ -142,7 +142,7 @@ class _Pull:
         await self._store_manifest(manifests[-1], parts)
         for child, index in pairwise(reversed(manifests)):
             await self._store_manifest(index, {f"{GC_CONTENT}.m.0": child.digest})
-        await self._name(name, manifests[0], labels)
+        await self._save_image_record(name, manifests[0], labels)
         return config
 
     async def _config(self, descriptor: Mapping[str, Any]) -> dict[str, Any]:
@@ -208,15 +208,15 @@ class _Pull:
 
         async def send(action: content_pb2.WriteAction.ValueType, **fields: Any) -> int:
             await call.write(content_pb2.WriteContentRequest(action=action, ref=_ingest(digest), **fields))
-            answer = await call.read()
-            if answer is grpc.aio.EOF:
+            response = await call.read()
+            if response is grpc.aio.EOF:
                 raise grpc.aio.AioRpcError(
                     await call.code(),
                     await call.initial_metadata(),
                     await call.trailing_metadata(),
                     await call.details(),
                 )
-            return int(answer.offset)
+            return int(response.offset)
 
         try:
             offset = await send(content_pb2.STAT, total=size, expected=digest)
@@ -274,19 +274,19 @@ class _Pull:
         descriptor = types_pb2.Descriptor(media_type=media_type, digest=layer["digest"], size=int(layer["size"]))
         request = diff_pb2.ApplyRequest(diff=descriptor, mounts=mounts)
         try:
-            answer = await self._client.diff.Apply(request, metadata=self._metadata, timeout=UNPACK_S)
+            response = await self._client.diff.Apply(request, metadata=self._metadata, timeout=UNPACK_S)
         except grpc.aio.AioRpcError as error:
             if error.code() is not grpc.StatusCode.UNKNOWN:  # the other codes are about containerd, not the layer
                 raise
             reason = " ".join((error.details() or "").split())
             raise RegistryError(f"cannot unpack layer {layer['digest']}: {reason}") from error
-        return str(answer.applied.digest)
+        return str(response.applied.digest)
 
     async def _discard(self, key: str) -> None:
         request = snapshots_pb2.RemoveSnapshotRequest(snapshotter=self._client.snapshotter, key=key)
         await ignoring(self._client.snapshots.Remove(request, metadata=self._metadata, timeout=30), *grpc.StatusCode)
 
-    async def _name(self, name: str, top: Manifest, labels: Mapping[str, str]) -> None:
+    async def _save_image_record(self, name: str, top: Manifest, labels: Mapping[str, str]) -> None:
         target = types_pb2.Descriptor(media_type=top.media_type, digest=top.digest, size=len(top.data))
         record = images_pb2.Image(name=name, target=target, labels=labels)
         create = self._client.images.Create(

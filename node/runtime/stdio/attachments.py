@@ -22,7 +22,7 @@ from node.runtime.interface import Stream
 from node.runtime.stdio.inputs import Stdin
 from node.runtime.stdio.logs import Tap
 
-STDIN_ONCE_FILE = "stdin-once"  # a file beside the FIFO that says so, for agents to come
+STDIN_ONCE_FILE = "stdin-once"  # marker beside the FIFO, so that a restarted agent knows the setting
 DETACH_DELAY_S = 1.0  # from the end of a client's input to the end of its output: time for the reply to its last line
 
 
@@ -35,7 +35,7 @@ def make_input(home: Path, *, once: bool) -> None:
 
 
 class Attached:
-    """One client's part in a container's streams (`interface.Attachment`)."""
+    """One client's attachment to a container (`interface.Attachment`)."""
 
     def __init__(self, client: Containerd, container_id: str, home: Path, tap: Tap, *, stdin: bool) -> None:
         self._tap = tap

@@ -1,7 +1,7 @@
 """Manages the CSI drivers on this node, and reports the drivers and the volumes in use to the control plane.
 
-A volume that the control plane attaches is used only when the node's status has named it as in use: from then on nobody
-detaches it.
+An attached volume is mounted only after the node's status lists it as in use, which keeps the control plane from
+detaching it.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-CONTROL_PLANE_TIMEOUT_S: Final = 15.0  # for what the control plane answers within milliseconds
+CONTROL_PLANE_TIMEOUT_S: Final = 15.0  # a healthy control plane responds within milliseconds
 RECOUNT_S: Final = 10.0  # the shortest period that a driver may ask for
 REPUBLISH_S: Final = 60.0  # between calls for volumes whose drivers require republishing, as in the kubelet
 
@@ -100,9 +100,7 @@ class CSIManager:
         self._loop = asyncio.get_running_loop()
 
     async def recount(self) -> None:
-        """Ask drivers that want it (nodeAllocatableUpdatePeriodSeconds) how many volumes they can attach by now, until
-        cancelled.
-        """
+        """Refresh the attach limits of drivers that set nodeAllocatableUpdatePeriodSeconds, until cancelled."""
         waited: Counter[str] = Counter()
         while True:
             await self._sleep(RECOUNT_S)
@@ -127,7 +125,7 @@ class CSIManager:
                 refresh(uid)
 
     def in_use(self) -> list[str]:
-        """For the node's `status.volumesInUse`."""
+        """Return the names for the node's `status.volumesInUse`."""
         names = self._records.in_use()
         with self._status_changed:
             self._acknowledged.intersection_update(names)
@@ -140,7 +138,7 @@ class CSIManager:
         self.on_drivers_changed()
 
     def report(self) -> None:
-        """Report the drivers, when it is known which there are."""
+        """Report the drivers, once the initial discovery is complete."""
         if self.registration.complete:
             drivers = [
                 node_pb2.CSIDriver(
@@ -151,24 +149,24 @@ class CSIManager:
             self._reporter.drivers_changed(node_pb2.CSIDrivers(drivers=drivers))
 
     def status_stored(self, status_json: bytes) -> None:
-        """The control plane has this status of the node."""
+        """Record the volumes in an acknowledged node status, and wake the threads that wait for them."""
         status: dict[str, Any] = msgspec.json.decode(status_json)
         with self._status_changed:
             self._acknowledged = set(status.get("volumesInUse") or ())
             self._status_changed.notify_all()
 
     def _announce(self, name: str) -> None:
-        """In a thread: wait until a volume is known to be in use here. Raises NotReadyYetError."""
+        """Block until the control plane has recorded a volume as in use. Raises NotReadyYetError."""
         with self._status_changed:
             if name in self._acknowledged:
                 return
-            self._soon(self._report_status)
+            self._call_on_loop(self._report_status)
             if not self._status_changed.wait_for(lambda: name in self._acknowledged, CONTROL_PLANE_TIMEOUT_S):
                 raise NotReadyYetError("waiting for the control plane to record the volume in the node's volumesInUse")
 
     def _grown(self, claim: PersistentVolumeClaim, size: str) -> None:
         grown = node_pb2.GrownClaim(namespace=claim.namespace, name=claim.name, uid=claim.uid, capacity=size)
-        self._soon(lambda: self._report_grown(grown))
+        self._call_on_loop(lambda: self._report_grown(grown))
 
     def _report_grown(self, claim: node_pb2.GrownClaim) -> None:
         self._reporter.claim_grown(claim)
@@ -177,20 +175,20 @@ class CSIManager:
         message = f"MountVolume.NodeExpandVolume succeeded on node {self._node}: the volume has {claim.capacity}"
         self._events.about(reference, "FileSystemResizeSuccessful", message)
 
-    def _soon(self, work: Callable[[], None]) -> None:
+    def _call_on_loop(self, work: Callable[[], None]) -> None:
         if self._loop is not None:
             self._loop.call_soon_threadsafe(work)
 
     # --- requests to the control plane ---
 
     def _token(self, pod: Pod, audience: str, seconds: int) -> tuple[str, str]:
-        """In a thread: a pod's token, and when it expires. Raises ConfigError."""
+        """Return a pod's token and its expiry time. Blocks, and raises ConfigError."""
         try:
             token = self._wait(self._tokens.get(pod, (audience, seconds)))
         except (tokens.TokenError, TimeoutError) as error:
             raise ConfigError(f"failed to fetch token: {error or 'no answer'}") from error
-        ends = dt.datetime.fromtimestamp(tokens.times(token)[1], dt.UTC)
-        return token, rfc3339(ends)
+        expires = dt.datetime.fromtimestamp(tokens.times(token)[1], dt.UTC)
+        return token, rfc3339(expires)
 
     def _wait(self, work: Awaitable[T]) -> T:
         assert self._loop is not None
@@ -202,9 +200,7 @@ class CSIManager:
 
 
 def prepare(kubelet: Path) -> None:
-    """Make the directories that drivers' pods mount, such that what is mounted in one of them appears here, and the other
-    way round. Raises OSError.
-    """
+    """Create the directories that driver pods mount, with bidirectional mount propagation. Raises OSError."""
     kubelet = kubelet.resolve()
     for name in ("plugins", "plugins_registry", "pods"):
         (kubelet / name).mkdir(parents=True, exist_ok=True, mode=0o750)
