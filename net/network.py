@@ -144,7 +144,7 @@ class PodNetwork:
             running = self._running
             if running is None:
                 return
-            await running.quiet(leave_dns=leave_pods)
+            await running.stop_watching(leave_dns=leave_pods)
             if not leave_pods:
                 async with self._syncing:
                     with suppress(NftError):

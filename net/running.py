@@ -33,7 +33,7 @@ Repair = Callable[..., Awaitable[int]]  # takes `links` and `rules`: what to che
 
 
 class NetworkResources:
-    """Made by `PodNetwork.start`; `close` ends all of it."""
+    """Created by `PodNetwork.start`, and released by `close`."""
 
     links: HostLinks
     syncer: TableSyncer
@@ -68,7 +68,7 @@ class NetworkResources:
         """Look for drift from now on."""
         sockets = await self.links_thread.run(open_sockets)
         self._watch = DriftWatch(sockets, self.links.own_indexes, self._links_hint, self._rules_hint)
-        self._task = asyncio.create_task(self._follow(repair), name="net-drift")
+        self._task = asyncio.create_task(self._repair_loop(repair), name="net-drift")
 
     def _links_hint(self) -> None:
         self._check_links = True
@@ -78,7 +78,7 @@ class NetworkResources:
         self._check_rules = True
         self._hint.set()
 
-    async def _follow(self, repair: Repair) -> None:
+    async def _repair_loop(self, repair: Repair) -> None:
         while True:
             try:
                 async with asyncio.timeout(RESCAN_S):
@@ -111,7 +111,7 @@ class NetworkResources:
         self._forgetting = None
 
     def review_soon(self, policies: NetworkPolicies) -> None:
-        """End the connections that are forbidden by now, once for changes that come together."""
+        """Schedule closing the connections that policies now deny. A burst of changes causes one review."""
         self._review_due = True
         if self._reviewing is None or self._reviewing.done():
             self._reviewing = asyncio.create_task(self._review(policies), name="net-policies")
@@ -142,8 +142,8 @@ class NetworkResources:
                 "cannot delete stale conntrack entries, so clients may keep sending to removed endpoints: %s", error
             )
 
-    async def quiet(self, *, leave_dns: bool = True) -> None:
-        """Stop watching."""
+    async def stop_watching(self, *, leave_dns: bool = True) -> None:
+        """Cancel the background tasks and disconnect from the DNS server, which keeps running if `leave_dns` is set."""
         for task in (self._task, self._forgetting, self._reviewing):
             if task:
                 await cancel_and_wait(task)
@@ -156,8 +156,8 @@ class NetworkResources:
             self.dns = None
 
     async def close(self) -> None:
-        """End everything."""
-        await self.quiet()
+        """Stop watching, and close all sockets and threads."""
+        await self.stop_watching()
         if hasattr(self, "self_test"):
             await self.firewall.close()
             with suppress(NetworkError):  # the probes vanish with their namespaces anyway

@@ -16,12 +16,12 @@ Connect = Callable[[int, Address], Awaitable[socket.socket]]  # a socket of this
 
 
 async def connected(kind: int, endpoint: Address) -> socket.socket:
-    """In the network namespace of the process. Raises OSError."""
+    """Return a socket connected to an endpoint, in the process's network namespace. Raises OSError."""
     return await connect(socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK), endpoint)
 
 
 async def connect(channel: socket.socket, endpoint: Address) -> socket.socket:
-    """Connect a datagram socket to an endpoint. Raises OSError, and closes the socket then."""
+    """Connect a socket to an endpoint. On failure, close the socket and raise OSError."""
     try:
         await asyncio.get_running_loop().sock_connect(channel, endpoint)
     except BaseException:
@@ -70,15 +70,15 @@ class _Client(asyncio.DatagramProtocol):
 
     def __init__(
         self,
-        back: asyncio.DatagramTransport,
+        listener: asyncio.DatagramTransport,
         address: Any,
         endpoint: Address,
         clients: dict[Any, _Client],
         connect: Connect,
     ) -> None:
         self.endpoint = endpoint
-        self._back, self._address, self._clients = back, address, clients
-        self._early: list[bytes] = []
+        self._listener, self._address, self._clients = listener, address, clients
+        self._queued: list[bytes] = []
         self._transport: asyncio.DatagramTransport | None = None
         self._loop = asyncio.get_running_loop()
         self._idle = self._loop.call_later(IDLE_S, self.end)
@@ -94,19 +94,19 @@ class _Client(asyncio.DatagramProtocol):
 
     def connection_made(self, transport: asyncio.DatagramTransport) -> None:  # type: ignore[override]
         self._transport = transport
-        for data in self._early:
+        for data in self._queued:
             transport.sendto(data)
 
     def send(self, data: bytes) -> None:
         self._idle.cancel()
         self._idle = self._loop.call_later(IDLE_S, self.end)
         if self._transport is None:
-            self._early.append(data)
+            self._queued.append(data)
         else:
             self._transport.sendto(data)
 
     def datagram_received(self, data: bytes, address: Any) -> None:  # noqa: ARG002
-        self._back.sendto(data, self._address)
+        self._listener.sendto(data, self._address)
 
     def end(self) -> None:
         self._idle.cancel()

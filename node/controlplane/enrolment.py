@@ -1,9 +1,8 @@
 """The node's identity over time: it joins once, and then renews its certificate, even after that has expired.
 
 A valid certificate is renewed with a new key, over the session, at half of its lifetime and at each step of a CA
-rotation. An expired one opens no
-connection, so the node asks at the bootstrap port for a new certificate for the key that it has. If the cluster refuses
-that, the node joins again with its token.
+rotation. An expired certificate cannot open a session, so the node requests a new one for its existing key at the
+bootstrap port. If the cluster refuses, the node joins again with its token.
 
 Deleting the Node revokes its certificate. An agent that is running then stays out of the cluster, or deleting a node would
 have no effect. An agent that starts with a revoked certificate joins again with its token.
@@ -163,7 +162,7 @@ class Enrolment:
         return self.identity.ca
 
     def tls(self) -> ssl.SSLContext:
-        """TLS with a member's HTTPS port, likewise."""
+        """Return a TLS context with the current certificate, for a member's HTTPS port."""
         assert self.identity is not None
         return client_tls(self.identity.ca, self.identity.certificate, self.identity.key)
 

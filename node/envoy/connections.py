@@ -16,7 +16,7 @@ import grpc.aio
 from node.envoy.api import external_processor_pb2 as pb
 from node.envoy.api import external_processor_pb2_grpc, type_pb2
 
-ROUTE, LIMIT = "steersman-route", "steersman-limit"  # what a stream begins with
+ROUTE, LIMIT = "steersman-route", "steersman-limit"  # gRPC metadata keys
 CLIENT: Final = "x-real-ip"  # `clients` sets it
 COUNTED: Final[dict[str, object]] = {
     "grpc_service": {"envoy_grpc": {"cluster_name": "agent"}},
@@ -49,23 +49,23 @@ class ConnectionCounter(external_processor_pb2_grpc.ExternalProcessorServicer):
         first = await context.read()
         if first is grpc.aio.EOF:
             return
-        place = metadata[ROUTE], client_of(first)
-        if self.open[place] >= int(metadata[LIMIT]):
+        key = metadata[ROUTE], client_of(first)
+        if self.open[key] >= int(metadata[LIMIT]):
             status = type_pb2.HttpStatus(code=type_pb2.ServiceUnavailable)
             await context.write(pb.ProcessingResponse(immediate_response=pb.ImmediateResponse(status=status)))
             return
-        self.open[place] += 1
+        self.open[key] += 1
         try:
             await context.write(pb.ProcessingResponse(request_headers=pb.HeadersResponse()))
             while await context.read() is not grpc.aio.EOF:
                 await context.write(pb.ProcessingResponse(response_trailers=pb.TrailersResponse()))
         finally:
-            self.open[place] -= 1
-            if not self.open[place]:
-                del self.open[place]
+            self.open[key] -= 1
+            if not self.open[key]:
+                del self.open[key]
 
 
 def client_of(request: pb.ProcessingRequest) -> str:
-    """The address that a request came from."""
+    """Return the address that a request came from."""
     headers = request.request_headers.headers.headers
     return next((header.raw_value.decode("latin-1") or header.value for header in headers if header.key == CLIENT), "")

@@ -75,7 +75,7 @@ class ConfigurationServer:
         self._rejected_clusters: dict[str, str] = {}
         self._slices = EndpointSliceCache()
         listen = "::" if IPV6.exists() and IPV6.read_text() else "0.0.0.0"
-        self._configuration = Configuration(_own(folder, clock), folder, self._rule_rejected, listen)
+        self._configuration = Configuration(_default_certificate(folder, clock), folder, self._rule_rejected, listen)
 
     async def start(self) -> None:
         """Start the servers. Raises OSError, RuntimeError."""
@@ -117,7 +117,7 @@ class ConfigurationServer:
             self._warn_owner(owner, "ProxyRefused", message)
 
     def _routes_to(self, cluster_names: Collection[str]) -> list[Route]:
-        """The routes that use any of these clusters."""
+        """Return the routes that use any of these clusters."""
         return [
             route
             for host in self._assignments.objects[ProxyHost.KIND].values()
@@ -128,19 +128,19 @@ class ConfigurationServer:
     def _allowed_addresses(self, destinations: Destinations, backend: Backend, host: str, port: int) -> Iterator[str]:
         origin = origin_of(backend)
         for address in self._resolver.addresses(origin, host) or ():
-            if why := destinations.refusal(backend, address, port):
+            if refusal := destinations.refusal(backend, address, port):
                 self._forbidden.add(
-                    f"a route of namespace {origin} cannot reach {host}:{port}: {address} is {why}. {remedy(origin)}"
+                    f"a route of namespace {origin} cannot reach {host}:{port}: {address} is {refusal}. {remedy(origin)}"
                 )
             else:
                 yield address
 
     def _answered(self, kind: str, sent: Mapping[str, str], reason: str) -> None:
-        """Envoy took what it was sent, or refused it."""
+        """Handle Envoy's ACK, or its NACK with a `reason`."""
         if kind == ROUTES:
             trials = self._configuration.trials
-            again = [trials.answer(table, version, reason) for table, version in sent.items()]
-            if any(again):
+            needs_offer = [trials.answer(table, version, reason) for table, version in sent.items()]
+            if any(needs_offer):
                 self._outdated()
             return
         if kind == CLUSTERS:
@@ -148,9 +148,9 @@ class ConfigurationServer:
                 self._rejected_clusters.pop(name, None)
             self._rejected_clusters |= dict.fromkeys(sent if reason else (), reason)
         if kind == LISTENERS and not reason:
-            taken = sent.keys() & {mesh.IN, mesh.OUT}
-            self._listening |= taken
-            if taken and len(self._listening) == 2:
+            accepted = sent.keys() & {mesh.IN, mesh.OUT}
+            self._listening |= accepted
+            if accepted and len(self._listening) == 2:
                 self._joined(True)
         if reason:
             self._rejected(", ".join(sent), reason, self._routes_to(sent) if kind == CLUSTERS else ())
@@ -185,8 +185,8 @@ class ConfigurationServer:
         return snapshot
 
 
-def _own(folder: Path, clock: Clock) -> Pair:
-    """The proxy's self-signed certificate; made only once, since a new one would count as a change."""
+def _default_certificate(folder: Path, clock: Clock) -> Pair:
+    """Return the proxy's self-signed certificate; made only once, since a new one would count as a change."""
     files = folder / "own.crt", folder / "own.key"
     if not all(file.exists() for file in files):
         pair = self_signed(clock.now())

@@ -18,7 +18,7 @@ from steersman.types.proxy import Backend
 from steersman_common.tracing import LABEL, is_collector, may_collect_all
 
 PORT: Final = 4317  # OTLP by gRPC
-NAME: Final = "steersman"  # of the service that the proxies' spans are of
+NAME: Final = "steersman"  # the service name in the proxies' spans
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +37,7 @@ class Collectors:
     namespaces: tuple[tuple[str, Tracing], ...] = ()
 
     def of_service(self, key: str) -> Tracing | None:
-        """The collector for mesh requests to a Service ("namespace/name")."""
+        """Return the collector for mesh requests to a Service ("namespace/name")."""
         return self.cluster or dict(self.namespaces).get(key.partition("/")[0])
 
     def backends(self) -> list[Backend]:
@@ -47,20 +47,22 @@ class Collectors:
 def collectors(services: Iterable[Service], namespaces: Mapping[str, Namespace]) -> Collectors:
     """Of several Services that collect the same traces, the first by name is used."""
     labelled = (service for service in services if is_collector(service.metadata.labels) and service.spec.ports)
-    own: dict[str, Tracing] = {}
+    by_namespace: dict[str, Tracing] = {}
     for service in sorted(labelled, key=lambda service: service.key):
         namespace = namespaces.get(service.namespace)
         if may_collect_all(service.namespace, namespace.metadata.labels if namespace is not None else {}):
             return Collectors(cluster=_tracing(service))
         if service.spec.type != "ExternalName":  # no route names it, so its egress policies would not be checked
-            own.setdefault(service.namespace, _tracing(service))
-    return Collectors(namespaces=tuple(own.items()))
+            by_namespace.setdefault(service.namespace, _tracing(service))
+    return Collectors(namespaces=tuple(by_namespace.items()))
 
 
 def _tracing(service: Service) -> Tracing:
     text = service.metadata.labels[LABEL]
-    known = (port for port in service.spec.ports if port.port == PORT or port.name in ("otlp", "otlp-grpc", "grpc"))
-    port = next(known, service.spec.ports[0])
+    otlp_ports = (
+        port for port in service.spec.ports if port.port == PORT or port.name in ("otlp", "otlp-grpc", "grpc")
+    )
+    port = next(otlp_ports, service.spec.ports[0])
     share = float(text) if text.isascii() and text.isdigit() else 100.0
     return Tracing(Backend(service=service.key, port=f"{port.port}", protocol="http2"), min(share, 100.0))
 

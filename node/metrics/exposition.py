@@ -30,12 +30,12 @@ class Page:
         self._lines: dict[str, list[str]] = {}
 
     def add(self, family: str, labelled: str, value: float) -> None:
-        """A sample, with `labels` of it; no braces for none."""
+        """Add a sample. `labelled` is the result of `labels`, or "" for no labels."""
         braces = f"{{{labelled}}}" if labelled else ""
         self._lines.setdefault(family, []).append(f"{family}{braces} {value!r}\n")
 
     def text(self) -> str:
-        """The page."""
+        """Render the page."""
         parts: list[str] = []
         for family, lines in self._lines.items():
             kind, description = self._families[family]

@@ -1,4 +1,4 @@
-"""/metrics/probes: how the probes of each container went, under the kubelet's names."""
+"""/metrics/probes: the results and durations of containers' probes, under the kubelet's names."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ class ProbeMetrics:
             registry=self.registry,
         )
 
-    def count(self, of: ContainerKey, kind: str, result: str, seconds: float) -> None:
-        """Note one probe: its kind is "Liveness" or the like, its result a `ProbeResult`'s name."""
-        self._total.labels(of.namespace, of.pod, of.pod_uid, of.container, kind, RESULTS[result]).inc()
-        self._seconds.labels(of.namespace, of.pod, of.container, kind).observe(seconds)
+    def count(self, key: ContainerKey, kind: str, result: str, seconds: float) -> None:
+        """Record a probe. `kind` is Liveness, Readiness or Startup, and `result` is a `ProbeResult.name`."""
+        self._total.labels(key.namespace, key.pod, key.pod_uid, key.container, kind, RESULTS[result]).inc()
+        self._seconds.labels(key.namespace, key.pod, key.container, kind).observe(seconds)
 
     def forget(self, uid: str, namespace: str, name: str) -> None:
-        """A pod is gone, and its series with it."""
+        """Remove the series of a deleted pod."""
         self._total.remove_by_labels({"pod_uid": uid})
         self._seconds.remove_by_labels({"namespace": namespace, "pod": name})

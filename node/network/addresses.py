@@ -14,11 +14,11 @@ class AddressBook:
         self._used: dict[str, str] = {}
 
     def serve(self, cidr: str) -> None:
-        """The node's range is known. Raises ValueError when it is not a usable range."""
+        """Set the node's pod CIDR. Raises ValueError if it is not usable."""
         self._ipam = Ipam(cidr)
 
     def adopt(self, uid: str, address: str) -> None:
-        """A pod that is here already has this address."""
+        """Record the address of an existing pod."""
         self._used[uid] = address
 
     def allocate(self, uid: str) -> str:
@@ -31,7 +31,7 @@ class AddressBook:
         return allocation.address
 
     def get(self, uid: str) -> str:
-        """The address of a pod, or ""."""
+        """Return the address of a pod, or ""."""
         return self._used.get(uid, "")
 
     def release(self, uid: str) -> None:

@@ -16,7 +16,7 @@ Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]  # starts a ta
 
 
 class Stopping(Exception):  # noqa: N818 - not an error: the pod is being stopped
-    """Whatever was awaited is no longer worth waiting for."""
+    """The pod is stopping, so the current step is abandoned."""
 
 
 class PodContext(Protocol):
@@ -35,15 +35,15 @@ class PodContext(Protocol):
         ...
 
     async def unless_stopping(self, work: Awaitable[T]) -> T:
-        """Await `work`; Stopping as soon as the pod is to stop (`work` is cancelled)."""
+        """Await `work`. If the pod starts stopping, cancel `work` and raise Stopping."""
         ...
 
     async def pause(self, seconds: float) -> None:
-        """Sleep; Stopping as soon as the pod is to stop; returns early when the pod's surroundings changed."""
+        """Sleep, but return early if an object that the pod refers to changes. Raises Stopping if the pod stops."""
         ...
 
     def changed(self, *, urgent: bool = False) -> None:
-        """The local state changed: keep it, and report it."""
+        """Save and report the pod's local state."""
         ...
 
 

@@ -27,36 +27,36 @@ Warn = Callable[[str, str], None]  # an event's reason and message
 
 
 class ContainerKiller:
-    """The end of one instance. `kill` may be called repeatedly, by several callers; the deadline only moves earlier."""
+    """Stops one instance. `kill` may be called repeatedly, by several callers; the deadline only moves earlier."""
 
     def __init__(self, host: PodHost, target: probes.Target, warn: Warn) -> None:
         self._host = host
         self._target = target
         self._warn = warn
         self._task: asyncio.Task[None] | None = None
-        self._until = 0.0  # monotonic; when the grace is over
-        self._forced = False  # somebody wants it ended at once
-        self._sooner = asyncio.Event()
+        self._deadline = 0.0  # monotonic; when the grace is over
+        self._forced = False  # a caller asked for no grace period
+        self._deadline_moved = asyncio.Event()
         self._signalled = False
 
     @property
     def begun(self) -> bool:
         return self._task is not None
 
-    def _left(self) -> float:
-        return max(0.0, self._until - self._host.clock.monotonic())
+    def _remaining_s(self) -> float:
+        return max(0.0, self._deadline - self._host.clock.monotonic())
 
     async def kill(self, grace: float, lifecycle: Lifecycle | None) -> None:
         """End the instance within `grace` seconds; 0: at once, without its hook. Raises RuntimeFailure."""
-        until = self._host.clock.monotonic() + grace
+        deadline = self._host.clock.monotonic() + grace
         self._forced = self._forced or grace <= 0
         if self._task is None or self._task.done():
-            self._until = until
+            self._deadline = deadline
             hook = None if lifecycle is None or self._forced else lifecycle.pre_stop
             self._task = asyncio.create_task(self._kill(hook), name=f"kill {self._target.container_id[:12]}")
-        elif until < self._until:
-            self._until = until
-            self._sooner.set()
+        elif deadline < self._deadline:
+            self._deadline = deadline
+            self._deadline_moved.set()
             if self._signalled:
                 await self._stop(grace)
         await asyncio.shield(self._task)
@@ -65,17 +65,17 @@ class ContainerKiller:
         if hook is not None:
             await self._pre_stop(hook)
         self._signalled = True
-        left = self._left()
-        await self._stop(left if hook is None or self._forced else max(MIN_GRACE_S, left))
+        remaining_s = self._remaining_s()
+        await self._stop(remaining_s if hook is None or self._forced else max(MIN_GRACE_S, remaining_s))
 
     async def _pre_stop(self, handler: LifecycleHandler) -> None:
-        """Run the hook until it or the container ends, or the grace does."""
+        """Run the hook until it finishes, the container exits or the grace period ends."""
         hook = asyncio.ensure_future(run_hook(handler, self._target, self._host))
         ended = asyncio.ensure_future(self._host.exits.wait(self._target.container_id))
-        while not hook.done() and not ended.done() and self._left():
-            self._sooner.clear()
-            timer = asyncio.ensure_future(self._host.sleep(self._left()))
-            sooner = asyncio.ensure_future(self._sooner.wait())
+        while not hook.done() and not ended.done() and self._remaining_s():
+            self._deadline_moved.clear()
+            timer = asyncio.ensure_future(self._host.sleep(self._remaining_s()))
+            sooner = asyncio.ensure_future(self._deadline_moved.wait())
             await asyncio.wait({hook, ended, timer, sooner}, return_when=asyncio.FIRST_COMPLETED)
             timer.cancel()
             sooner.cancel()

@@ -30,9 +30,9 @@ class Refresh:
         with suppress(Stopping):
             while self._requested:
                 self._requested = False
-                around = host.surroundings(pod.local.ip, pod.pod.uid)
+                surroundings = host.surroundings(pod.local.ip, pod.pod.uid)
                 try:
-                    await pod.unless_stopping(host.in_thread(host.volumes.refresh, pod.pod, around))
+                    await pod.unless_stopping(host.in_thread(host.volumes.refresh, pod.pod, surroundings))
                 except Stopping:
                     raise
                 except Exception as error:

@@ -56,8 +56,8 @@ def container_spec(
     Raises:
         ConfigError, VolumeError: an object or volume that the container refers to is missing.
     """
-    around = host.surroundings(host.node.ip if pod.spec.host_network else local.ip)
-    variables = environment(pod, container, around)
+    surroundings = host.surroundings(host.node.ip if pod.spec.host_network else local.ip)
+    variables = environment(pod, container, surroundings)
     devices = local.devices.get(container.name, {})
     variables = device_environment(devices) | variables
     command, args = command_line(container, variables)

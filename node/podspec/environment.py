@@ -87,7 +87,7 @@ def sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
     return path
 
 
-def field_value(pod: Pod, path: str, around: Surroundings) -> str:
+def field_value(pod: Pod, path: str, surroundings: Surroundings) -> str:
     """Return the value of a `fieldRef`.
 
     Raises:
@@ -113,9 +113,9 @@ def field_value(pod: Pod, path: str, around: Surroundings) -> str:
         case "spec.serviceAccountName":
             return pod.spec.service_account_name
         case "status.hostIP" | "status.hostIPs":
-            return around.host_ip
+            return surroundings.host_ip
         case "status.podIP" | "status.podIPs":
-            return around.pod_ip
+            return surroundings.pod_ip
     raise ConfigError(f"unsupported fieldPath: {path}")
 
 
@@ -179,37 +179,37 @@ def _text(secret: Secret, key: str) -> str:
         ) from None
 
 
-def _value_from(pod: Pod, container: Container, source: EnvVarSource, around: Surroundings) -> str | None:
+def _value_from(pod: Pod, container: Container, source: EnvVarSource, surroundings: Surroundings) -> str | None:
     if source.field_ref is not None:
-        return field_value(pod, source.field_ref.field_path, around)
+        return field_value(pod, source.field_ref.field_path, surroundings)
     if source.resource_field_ref is not None:
-        return resource_value(pod, container, source.resource_field_ref, around.allocatable)
+        return resource_value(pod, container, source.resource_field_ref, surroundings.allocatable)
     if source.config_map_key_ref is not None:
         ref = source.config_map_key_ref
-        return _key_of(around.config_maps, "ConfigMap", pod.namespace, ref.name, ref.key, optional=ref.optional)
+        return _key_of(surroundings.config_maps, "ConfigMap", pod.namespace, ref.name, ref.key, optional=ref.optional)
     if source.secret_key_ref is not None:
         ref = source.secret_key_ref
-        return _key_of(around.secrets, "Secret", pod.namespace, ref.name, ref.key, optional=ref.optional)
+        return _key_of(surroundings.secrets, "Secret", pod.namespace, ref.name, ref.key, optional=ref.optional)
     return ""
 
 
-def environment(pod: Pod, container: Container, around: Surroundings) -> dict[str, str]:
+def environment(pod: Pod, container: Container, surroundings: Surroundings) -> dict[str, str]:
     """Return all environment variables of a container.
 
     Raises:
         ConfigError: a required ConfigMap, Secret, key or field is missing.
     """
-    variables = service_environment(around.services.values(), pod.namespace, links=pod.spec.enable_service_links)
+    variables = service_environment(surroundings.services.values(), pod.namespace, links=pod.spec.enable_service_links)
     for source in container.env_from:
         data: Mapping[str, str] = {}
         if source.config_map_ref is not None:
-            config_map = around.config_maps.get(f"{pod.namespace}/{source.config_map_ref.name}")
+            config_map = surroundings.config_maps.get(f"{pod.namespace}/{source.config_map_ref.name}")
             if config_map is not None:
                 data = config_map.data
             elif not source.config_map_ref.optional:
                 raise ConfigError(f'configmap "{source.config_map_ref.name}" not found')
         elif source.secret_ref is not None:
-            secret = around.secrets.get(f"{pod.namespace}/{source.secret_ref.name}")
+            secret = surroundings.secrets.get(f"{pod.namespace}/{source.secret_ref.name}")
             if secret is not None:
                 data = {key: _text(secret, key) for key in secret.data}
             elif not source.secret_ref.optional:
@@ -223,7 +223,7 @@ def environment(pod: Pod, container: Container, around: Surroundings) -> dict[st
         if variable.value_from is None:
             variables[variable.name] = expand(variable.value, variables)
         else:
-            value = _value_from(pod, container, variable.value_from, around)
+            value = _value_from(pod, container, variable.value_from, surroundings)
             if value is not None:
                 variables[variable.name] = value
     for name, value in variables.items():

@@ -122,7 +122,7 @@ class ContainerdRuntime:
         self._tasks.spawn(self._garbage.sweep_late(), "late sweep")
 
     async def close(self) -> None:
-        self._garbage.let_go()
+        self._garbage.close_fifos()
         await self._tasks.cancel()
         await self._images.close()
         await self._client.close()
@@ -131,8 +131,8 @@ class ContainerdRuntime:
 
     async def version(self) -> str:
         with explained(RUNTIME_UNAVAILABLE, "version"):
-            answer = await self._client.version.Version(empty_pb2.Empty(), metadata=self._client.metadata, timeout=5)
-        return f"containerd://{answer.version.partition('~')[0]}"
+            response = await self._client.version.Version(empty_pb2.Empty(), metadata=self._client.metadata, timeout=5)
+        return f"containerd://{response.version.partition('~')[0]}"
 
     # --- images ---------------------------------------------------------------------------------------------------
 
@@ -229,8 +229,8 @@ class ContainerdRuntime:
     async def update_container(self, container_id: str, resources: Resources) -> None:
         container = self._containers.get_running(container_id)
         path = container_path(self._cgroup_parent, container.key.pod_uid, container_id)
-        what = f'container "{container.key.container}"'
-        await self._sandboxes.change_cgroup(path, resources, what, swap=self._creator.limits.swap)
+        subject = f'container "{container.key.container}"'
+        await self._sandboxes.change_cgroup(path, resources, subject, swap=self._creator.limits.swap)
 
     async def stats(self, container_id: str) -> Stats:
         key = self._containers.get(container_id).key
@@ -243,12 +243,12 @@ class ContainerdRuntime:
         self._containers.get(container_id)
         request = snapshots_pb2.UsageRequest(snapshotter=self._client.snapshotter, key=container_id)
         try:
-            answer = await self._client.snapshots.Usage(request, metadata=self._client.metadata, timeout=CALL_S)
+            response = await self._client.snapshots.Usage(request, metadata=self._client.metadata, timeout=CALL_S)
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.NOT_FOUND:
                 raise NotFound(f"container {container_id} has no layer: it was removed") from None
             raise failure(error, "InternalError", "measuring a layer") from error
-        return Layer(answer.size, answer.inodes)
+        return Layer(response.size, response.inodes)
 
 
 if TYPE_CHECKING:

@@ -47,7 +47,7 @@ def _inline(volume: Volume) -> str:
     return next((source for source in INLINE if getattr(volume, source) is not None), "")
 
 
-def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tuple[VolumePlugin, VolumeUse]:
+def find(pod: Pod, volume: Volume, surroundings: Surroundings, plugins: Plugins) -> tuple[VolumePlugin, VolumeUse]:
     """Return the plug-in that serves a volume, and the pod's use of the volume.
 
     Raises:
@@ -57,34 +57,34 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
         if source not in plugins:
             raise ConfigError(f"{source} is not supported by this agent")
         spec = getattr(volume, source)
-        return plugins[source], VolumeUse(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
-    persistent_volume = volume_of(pod, volume, around)
-    if around.node and (nodes := nodes_of(persistent_volume)) is not None and around.node not in nodes:
+        return plugins[source], VolumeUse(pod, volume.name, spec, None, bool(spec.get("readOnly")), surroundings)
+    persistent_volume = volume_of(pod, volume, surroundings)
+    if surroundings.node and (nodes := nodes_of(persistent_volume)) is not None and surroundings.node not in nodes:
         raise ConfigError(
-            f'persistentvolume "{persistent_volume.name}" is on {" and ".join(sorted(nodes))}, not on {around.node}'
+            f'persistentvolume "{persistent_volume.name}" is on {" and ".join(sorted(nodes))}, not on {surroundings.node}'
         )
     source = next((name for name in plugins if name in persistent_volume.spec), "")
     if not source:
         raise ConfigError(_unsupported_message(persistent_volume, plugins))
     read_only = bool((volume.persistent_volume_claim or {}).get("readOnly"))
     return plugins[source], VolumeUse(
-        pod, volume.name, persistent_volume.spec[source], persistent_volume, read_only, around
+        pod, volume.name, persistent_volume.spec[source], persistent_volume, read_only, surroundings
     )
 
 
-def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolume:
+def volume_of(pod: Pod, volume: Volume, surroundings: Surroundings) -> PersistentVolume:
     """Return the PersistentVolume behind a claim.
 
     Raises:
         ConfigError: the claim is not there, is another pod's, or has no volume yet.
     """
     name = claim_name(pod.name, volume)
-    claim = around.claims.get(f"{pod.namespace}/{name}")
+    claim = surroundings.claims.get(f"{pod.namespace}/{name}")
     if claim is None:
         raise ConfigError(f'persistentvolumeclaim "{name}" not found')
     if volume.ephemeral is not None and all(owner.uid != pod.uid for owner in claim.metadata.owner_references):
         raise ConfigError(f"PVC {claim.key} was not created for pod {pod.key} (pod is not owner)")
-    persistent_volume = around.persistent_volumes.get(claim.spec.volume_name) if claim.spec.volume_name else None
+    persistent_volume = surroundings.persistent_volumes.get(claim.spec.volume_name) if claim.spec.volume_name else None
     if persistent_volume is None or (persistent_volume.spec.get("claimRef") or {}).get("uid") != claim.uid:
         raise ConfigError(f"PVC {claim.key} is not bound")
     return persistent_volume

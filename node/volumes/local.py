@@ -62,7 +62,7 @@ class LocalPlugin(VolumePlugin):
             writers = self._writers.setdefault(volume, _Writers())
             writers.pods.add(use.pod.uid)
         with writers.lock:
-            if not writers.owned and not use.around.resumed:
+            if not writers.owned and not use.surroundings.resumed:
                 give_to_pod(path, use.pod)
             writers.owned = True
 

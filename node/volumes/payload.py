@@ -45,8 +45,8 @@ def _selected(
     return files
 
 
-def _config_map(pod: Pod, source: ConfigMapVolumeSource, around: Surroundings) -> Payload:
-    config_map = around.config_maps.get(f"{pod.namespace}/{source.name}")
+def _config_map(pod: Pod, source: ConfigMapVolumeSource, surroundings: Surroundings) -> Payload:
+    config_map = surroundings.config_maps.get(f"{pod.namespace}/{source.name}")
     if config_map is None:
         if source.optional:
             return {}
@@ -56,8 +56,8 @@ def _config_map(pod: Pod, source: ConfigMapVolumeSource, around: Surroundings) -
     return _selected(data, source.items, source.default_mode, kind="configmap", optional=source.optional)
 
 
-def _secret(pod: Pod, source: SecretVolumeSource, around: Surroundings) -> Payload:
-    secret = around.secrets.get(f"{pod.namespace}/{source.secret_name}")
+def _secret(pod: Pod, source: SecretVolumeSource, surroundings: Surroundings) -> Payload:
+    secret = surroundings.secrets.get(f"{pod.namespace}/{source.secret_name}")
     if secret is None:
         if source.optional:
             return {}
@@ -66,43 +66,43 @@ def _secret(pod: Pod, source: SecretVolumeSource, around: Surroundings) -> Paylo
     return _selected(data, source.items, source.default_mode, kind="secret", optional=source.optional)
 
 
-def _downward(pod: Pod, source: DownwardAPIVolumeSource, around: Surroundings) -> Payload:
+def _downward(pod: Pod, source: DownwardAPIVolumeSource, surroundings: Surroundings) -> Payload:
     files: Payload = {}
     for item in source.items:
         if item.field_ref is not None:
-            text = field_value(pod, item.field_ref.field_path, around)
+            text = field_value(pod, item.field_ref.field_path, surroundings)
         elif item.resource_field_ref is not None:
-            text = resource_value(pod, pod.spec.containers[0], item.resource_field_ref, around.allocatable)
+            text = resource_value(pod, pod.spec.containers[0], item.resource_field_ref, surroundings.allocatable)
         else:
             raise ConfigError(f"downwardAPI file {item.path} has neither fieldRef nor resourceFieldRef")
         files[item.path] = File(text.encode(), item.mode if item.mode is not None else source.default_mode)
     return files
 
 
-def _projected(pod: Pod, source: dict[str, Any], around: Surroundings) -> Payload:
+def _projected(pod: Pod, source: dict[str, Any], surroundings: Surroundings) -> Payload:
     mode = source.get("defaultMode", 0o644)
     files: Payload = {}
     for part in source.get("sources") or ():
         if "configMap" in part:
             files |= _config_map(
-                pod, ConfigMapVolumeSource.from_dict({"defaultMode": mode, **part["configMap"]}), around
+                pod, ConfigMapVolumeSource.from_dict({"defaultMode": mode, **part["configMap"]}), surroundings
             )
         elif "secret" in part:
             named = {**part["secret"], "secretName": part["secret"].get("name", "")}
-            files |= _secret(pod, SecretVolumeSource.from_dict({"defaultMode": mode, **named}), around)
+            files |= _secret(pod, SecretVolumeSource.from_dict({"defaultMode": mode, **named}), surroundings)
         elif "downwardAPI" in part:
             files |= _downward(
-                pod, DownwardAPIVolumeSource.from_dict({"defaultMode": mode, **part["downwardAPI"]}), around
+                pod, DownwardAPIVolumeSource.from_dict({"defaultMode": mode, **part["downwardAPI"]}), surroundings
             )
         elif "serviceAccountToken" in part:
-            files |= _token(pod, part["serviceAccountToken"], mode, around)
+            files |= _token(pod, part["serviceAccountToken"], mode, surroundings)
         else:
             raise ConfigError(f"projected source {next(iter(part), '(empty)')} is not supported by this agent")
     return files
 
 
-def _token(pod: Pod, source: dict[str, Any], mode: int, around: Surroundings) -> Payload:
-    token = around.tokens.get(token_spec(source))
+def _token(pod: Pod, source: dict[str, Any], mode: int, surroundings: Surroundings) -> Payload:
+    token = surroundings.tokens.get(token_spec(source))
     if token is None:
         raise ConfigError("failed to fetch token: no token has been issued yet")
     user = _user(pod)
@@ -123,7 +123,7 @@ def _user(pod: Pod) -> int | None:
     return users.pop() if len(users) == 1 else None
 
 
-def payload(pod: Pod, volume: Volume, around: Surroundings) -> Payload | None:
+def payload(pod: Pod, volume: Volume, surroundings: Surroundings) -> Payload | None:
     """Return the files of a volume whose content comes from the API; None for other volumes.
 
     Raises:
@@ -131,13 +131,13 @@ def payload(pod: Pod, volume: Volume, around: Surroundings) -> Payload | None:
     """
     files: Payload | None = None
     if volume.config_map is not None:
-        files = _config_map(pod, volume.config_map, around)
+        files = _config_map(pod, volume.config_map, surroundings)
     elif volume.secret is not None:
-        files = _secret(pod, volume.secret, around)
+        files = _secret(pod, volume.secret, surroundings)
     elif volume.downward_api is not None:
-        files = _downward(pod, volume.downward_api, around)
+        files = _downward(pod, volume.downward_api, surroundings)
     elif volume.projected is not None:
-        files = _projected(pod, volume.projected, around)
+        files = _projected(pod, volume.projected, surroundings)
     for path in files or ():
         for parent in PurePosixPath(path).parents:
             if str(parent) in (files or ()):

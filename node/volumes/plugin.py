@@ -42,7 +42,7 @@ class VolumeUse:
     source: Mapping[str, Any]
     volume: PersistentVolume | None = None
     read_only: bool = False
-    around: Surroundings = field(default_factory=Surroundings)
+    surroundings: Surroundings = field(default_factory=Surroundings)
 
     @property
     def is_block(self) -> bool:

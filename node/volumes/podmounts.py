@@ -1,6 +1,6 @@
 """Per-pod mounts, at DIRECTORY/POD_UID/VOLUME.
 
-The file system behind them may be the same: the kernel knows. So tearing down a pod need not check who else uses it.
+Several pods may mount the same file system. The kernel counts its mounts, so a teardown need not check for other users.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ class PodMounts:
 
     def mount(self, use: VolumeUse, kind: str, source: str, options: Sequence[str] = ()) -> Path:
         """Attach a file system for a pod. `kind` is its type, or "bind" for a directory of this host. Raises OSError."""
-        place = self._folder / use.pod.uid / use.name
+        mount_point = self._folder / use.pod.uid / use.name
         make_directory(self._folder, Path(self._folder.anchor))
-        make_directory(place, self._folder)
-        if not place.is_mount():
-            how = ["--bind"] if kind == "bind" else ["-t", kind]
-            run("mount", *how, *(["-o", ",".join(options)] if options else []), source, str(place))
-        return place
+        make_directory(mount_point, self._folder)
+        if not mount_point.is_mount():
+            type_args = ["--bind"] if kind == "bind" else ["-t", kind]
+            run("mount", *type_args, *(["-o", ",".join(options)] if options else []), source, str(mount_point))
+        return mount_point
 
     def release(self, pod_uid: str) -> None:
         """Unmount a pod's volumes. They hold data, so nothing is removed but empty directories. Raises OSError."""
         folder = self._folder / pod_uid
         if folder.exists():
-            for place in folder.iterdir():
-                kernel.unmount(place)
-                place.rmdir()
+            for mount_point in folder.iterdir():
+                kernel.unmount(mount_point)
+                mount_point.rmdir()
             folder.rmdir()

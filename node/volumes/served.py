@@ -52,10 +52,10 @@ class ServedVolumes:
         """Return a volume that is set up."""
         return self._pods[pod_uid].volumes.get(name) if pod_uid in self._pods else None
 
-    def set_up(self, pod: Pod, volume: Volume, around: Surroundings) -> None:
+    def set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
         state = self._pods[pod.uid]
-        plugin, use = claims.find(pod, volume, around, self._plugins)
+        plugin, use = claims.find(pod, volume, surroundings, self._plugins)
         with state.lock:
             if state.gone:
                 raise ConfigError(f"pod {pod.key} no longer exists")
@@ -71,13 +71,13 @@ class ServedVolumes:
         if self._exclusive_users.setdefault(volume.name, use.pod.uid) != use.pod.uid:
             raise ConfigError("volume uses the ReadWriteOncePod access mode and is already in use by another pod")
 
-    def refresh(self, pod: Pod, volume: Volume, around: Surroundings) -> None:
+    def refresh(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         """Update a mounted volume from the current API objects. Raises ConfigError, OSError."""
         state = self._pods[pod.uid]
         before = state.volumes.get(volume.name)
         if before is None:
             return  # its setup will use the current objects
-        _, use = claims.find(pod, volume, around, self._plugins)
+        _, use = claims.find(pod, volume, surroundings, self._plugins)
         with state.lock:
             if not state.gone:
                 before.plugin.refresh(use)

@@ -65,7 +65,7 @@ class Volumes:
             raise VolumeError(volume.name, f'volume "{volume.name}" is not set up yet')
         return mounted
 
-    def set_up(self, pod: Pod, around: Surroundings, names: frozenset[str] | None = None) -> None:
+    def set_up(self, pod: Pod, surroundings: Surroundings, names: frozenset[str] | None = None) -> None:
         """Set up or repair a pod's volumes, or only those in `names`. Idempotent.
 
         Raises:
@@ -78,18 +78,18 @@ class Volumes:
                 if names is not None and volume.name not in names:
                     continue
                 try:
-                    self._set_up(pod, volume, around)
+                    self._set_up(pod, volume, surroundings)
                 except NotReadyYetError as error:
                     raise VolumeWaits(volume.name, str(error)) from error
                 except (ConfigError, OSError) as error:
                     raise _failed(volume, error) from error
 
-    def _set_up(self, pod: Pod, volume: Volume, around: Surroundings) -> None:
+    def _set_up(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> None:
         if volume.host_path is not None:
             hostpath.check(volume.host_path)
             return
         if claims.is_served(volume):
-            self._served.set_up(pod, volume, around)
+            self._served.set_up(pod, volume, surroundings)
             return
         path = self.path(pod, volume)
         make_directory(path, self._root)
@@ -98,11 +98,11 @@ class Volumes:
         if volume.empty_dir is not None:
             _open_to_all(path, group_of(pod), sticky=_in_memory(volume))
         elif volume.image is None:  # an image volume is mounted when its first container starts
-            self._fill(pod, volume, around)
+            self._fill(pod, volume, surroundings)
         self._kubelet_paths.publish(pod.uid, kubeletpaths.of_pod_volume(volume), path)
 
-    def _fill(self, pod: Pod, volume: Volume, around: Surroundings) -> bool:
-        files = payload(pod, volume, around)
+    def _fill(self, pod: Pod, volume: Volume, surroundings: Surroundings) -> bool:
+        files = payload(pod, volume, surroundings)
         if files is None:
             raise ConfigError(
                 "unsupported volume source: use persistentVolumeClaim, emptyDir, configMap, secret, downwardAPI, "
@@ -113,7 +113,7 @@ class Volumes:
         version = str(int(current.removeprefix("..data-") or 0) + 1) if current.startswith("..data-") else "1"
         return write_payload(directory, files, f"data-{version}", group_of(pod))
 
-    def refresh(self, pod: Pod, around: Surroundings) -> list[str]:
+    def refresh(self, pod: Pod, surroundings: Surroundings) -> list[str]:
         """Bring the files of a running pod up to date; return the volumes that changed.
 
         Raises:
@@ -126,10 +126,10 @@ class Volumes:
             for volume in pod.spec.volumes:
                 try:
                     if claims.is_served(volume):
-                        self._served.refresh(pod, volume, around)
+                        self._served.refresh(pod, volume, surroundings)
                     if not _comes_from_api(volume) or volume.image or not self.path(pod, volume).exists():
                         continue  # a later setup uses the current objects
-                    if self._fill(pod, volume, around):
+                    if self._fill(pod, volume, surroundings):
                         changed.append(volume.name)
                 except (ConfigError, OSError) as error:
                     problem = problem or _failed(volume, error)

@@ -93,7 +93,7 @@ class EventStream:
             call.cancel()
 
     async def _probe(self) -> None:
-        """Publish until it is seen. Its failures are the subscription's too, and reported there."""
+        """Publish probe events until cancelled. Errors are ignored, because the subscription reports them too."""
         event = wrap("containerd.events.TaskOOM", task_events_pb2.TaskOOM(container_id="probe").SerializeToString())
         request = events_pb2.PublishRequest(topic=PROBE_TOPIC, event=event)
         while True:

@@ -72,13 +72,13 @@ class _Exec:
         self._name = name
         self._home = home
         self.tty = tty
-        self._stdin_wanted = stdin
+        self._has_stdin = stdin
         self._input = Stdin(client, container_id, name)
         self._chunks: asyncio.Queue[tuple[Stream, bytes] | None] = asyncio.Queue()
         self._open: dict[int, Stream] = {}
         self._unread_bytes = 0
         self._exited = False
-        self._waiting: asyncio.Task[int] | None = None
+        self._exit_task: asyncio.Task[int] | None = None
         self._loop = asyncio.get_running_loop()
         self._closed = False
 
@@ -107,10 +107,10 @@ class _Exec:
             if isinstance(error, grpc.aio.AioRpcError):
                 raise failure(error, "ExecError", "exec") from error
             raise
-        self._waiting = self._input.reader = asyncio.create_task(self._wait(), name=self._name)
+        self._exit_task = self._input.reader = asyncio.create_task(self._wait(), name=self._name)
 
     def _make_fifos(self) -> dict[str, str]:
-        names = ["stdout", *([] if self.tty else ["stderr"]), *(["stdin"] if self._stdin_wanted else [])]
+        names = ["stdout", *([] if self.tty else ["stderr"]), *(["stdin"] if self._has_stdin else [])]
         try:
             self._home.mkdir()
             for name in names:
@@ -123,7 +123,7 @@ class _Exec:
             self._open[fd] = stream
             enlarge_pipe(fd)
         self._resume_reading()
-        if self._stdin_wanted:
+        if self._has_stdin:
             self._input.open(self._home / "stdin")
         return {name: str(self._home / name) for name in names}
 
@@ -185,7 +185,7 @@ class _Exec:
     async def _wait(self) -> int:
         request = tasks_pb2.WaitRequest(container_id=self._container_id, exec_id=self._name)
         try:
-            answer = await self._client.tasks.Wait(request, metadata=self._client.metadata)
+            response = await self._client.tasks.Wait(request, metadata=self._client.metadata)
         except grpc.aio.AioRpcError as error:
             self._end_streams()
             raise failure(error, "ExecError", "exec: wait") from error
@@ -193,29 +193,29 @@ class _Exec:
         self._resume_reading()
         # Children that hold the output open are given a moment; if not, both streams have ended by now or soon.
         self._loop.call_later(LINGER_S, self._end_streams)
-        return int(answer.exit_status)
+        return int(response.exit_status)
 
     async def wait(self) -> int:
-        assert self._waiting is not None
-        return await asyncio.shield(self._waiting)
+        assert self._exit_task is not None
+        return await asyncio.shield(self._exit_task)
 
     async def close(self) -> None:
-        """Kill what still runs and let everything go. Idempotent."""
+        """Kill the process if it is still running, and release its resources. Idempotent."""
         if self._closed:
             return
         self._closed = True
         metadata = self._client.metadata
         self._input.close()
-        if self._waiting is not None and not self._waiting.done():
+        if self._exit_task is not None and not self._exit_task.done():
             kill = tasks_pb2.KillRequest(container_id=self._container_id, exec_id=self._name, signal=9)
             with contextlib.suppress(grpc.aio.AioRpcError):
                 await self._client.tasks.Kill(kill, metadata=metadata, timeout=CALL_S)
-            await asyncio.wait([self._waiting], timeout=CALL_S)
-        if self._waiting is not None:
-            if self._waiting.done() and not self._waiting.cancelled():
-                self._waiting.exception()
+            await asyncio.wait([self._exit_task], timeout=CALL_S)
+        if self._exit_task is not None:
+            if self._exit_task.done() and not self._exit_task.cancelled():
+                self._exit_task.exception()
             else:
-                self._waiting.cancel()
+                self._exit_task.cancel()
         self._end_streams()
         request = tasks_pb2.DeleteProcessRequest(container_id=self._container_id, exec_id=self._name)
         with contextlib.suppress(grpc.aio.AioRpcError):

@@ -48,7 +48,7 @@ class GarbageCollector:
             with suppress(OSError):
                 self._open_fifos.append(os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC))
 
-    def let_go(self) -> None:
+    def close_fifos(self) -> None:
         """Close the FIFOs that `free_waiting_shims` opened."""
         while self._open_fifos:
             os.close(self._open_fifos.pop())
@@ -67,7 +67,7 @@ class GarbageCollector:
         """Sweep repeatedly until the previous agent's requests to containerd must have expired."""
         for _ in range(math.ceil(CALL_S / SWEEP_S) + 1):
             await asyncio.sleep(SWEEP_S)
-            self.let_go()
+            self.close_fifos()
             try:
                 await self.sweep()
                 await self._sandboxes.remove_stray_cgroups()

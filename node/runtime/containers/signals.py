@@ -13,7 +13,7 @@ KILL = int(signal.SIGKILL)
 
 
 def number_of(name: str) -> int:
-    """A StopSignal: "SIGTERM", "TERM", "15", "SIGRTMIN+3" or nothing."""
+    """Parse a StopSignal such as "SIGTERM", "TERM", "15" or "SIGRTMIN+3". An empty or unknown name means SIGTERM."""
     match = re.fullmatch(r"(?:SIG)?([A-Z0-9]*?)(?:([+-]\d+))?", name.upper())
     word, offset = match.groups() if match else ("", None)
     if word.isdigit():
@@ -26,7 +26,7 @@ def number_of(name: str) -> int:
 
 
 def send(pid: int, container_id: str, number: int) -> bool:
-    """Send a signal to a process if it is surely still the container's, going by its cgroup; return whether it was."""
+    """Signal a process if its cgroup shows that it still belongs to the container. Return whether it was signalled."""
     try:
         handle = syscalls.pidfd_open(pid)
     except OSError:

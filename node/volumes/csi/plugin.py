@@ -87,13 +87,13 @@ class CSIPlugin(VolumePlugin):
         return target is not None and (not target.ready or _has_lost_mount(target))
 
     def _mount(self, publish: PublishRequest, record: VolumeRecord) -> None:
-        csi_driver = publish.use.around.csi_drivers.get(publish.driver)
+        csi_driver = publish.use.surroundings.csi_drivers.get(publish.driver)
         driver = self._drivers.get(publish.driver)
         if reason := request.refusal(publish, csi_driver):
             raise ConfigError(reason)
         attachment: dict[str, str] = {}
         if request.is_attached(publish, csi_driver):
-            attached, attachment = request.publish_context(publish, self._agent.node, publish.use.around)
+            attached, attachment = request.publish_context(publish, self._agent.node, publish.use.surroundings)
             if not attached:
                 raise NotReadyYetError(f'volume "{publish.name}" is not attached to this node yet')
             if not record.attached:
@@ -101,7 +101,7 @@ class CSIPlugin(VolumePlugin):
                 record.targets.setdefault(publish.use.pod.uid, Target(str(publish.target)))
                 self._records.save(record)
             self._agent.announce(record.in_use)
-            attached, attachment = request.publish_context(publish, self._agent.node, publish.use.around)
+            attached, attachment = request.publish_context(publish, self._agent.node, publish.use.surroundings)
             if not attached:  # a detach began before the control plane saw the volume in use
                 raise NotReadyYetError(f'volume "{publish.name}" is being detached from this node')
         if driver.can(Capability.STAGE_UNSTAGE_VOLUME) and not publish.is_ephemeral and record.staged != "done":
@@ -205,13 +205,13 @@ class CSIPlugin(VolumePlugin):
     def refresh(self, use: VolumeUse) -> None:
         """Expand the volume if necessary. Publish it again if its driver sets requiresRepublish."""
         publish = request.for_volume(use, self._kubelet)
-        csi_driver = use.around.csi_drivers.get(publish.driver)
+        csi_driver = use.surroundings.csi_drivers.get(publish.driver)
         with self._records.turn(publish.driver, publish.handle):
             record = self._records.get(publish.driver, publish.handle)
             if record is None or use.pod.uid not in record.targets:
                 return
             if csi_driver is not None and csi_driver.spec.requires_republish:
-                _, attachment = request.publish_context(publish, self._agent.node, use.around)
+                _, attachment = request.publish_context(publish, self._agent.node, use.surroundings)
                 self._publish(publish, record, self._drivers.get(publish.driver), csi_driver, attachment)
             self._expand(publish, record, None)
 
@@ -221,7 +221,7 @@ class CSIPlugin(VolumePlugin):
         if volume is None:
             return
         claim_ref: dict[str, Any] = volume.spec.get("claimRef") or {}
-        claim = publish.use.around.claims.get(f"{claim_ref.get('namespace')}/{claim_ref.get('name')}")
+        claim = publish.use.surroundings.claims.get(f"{claim_ref.get('namespace')}/{claim_ref.get('name')}")
         size = str(volume.spec.get("capacity", {}).get("storage", "0"))
         if claim is None or not claim.status.grows_on_node:
             return

@@ -20,7 +20,7 @@ class Registration:
         self._drivers = drivers
         self._changed = changed
         self._in_thread = in_thread
-        self.complete = False  # whether the drivers that existed at startup have had their time
+        self.complete = False  # whether the drivers that existed at startup have registered or timed out
 
     def mark_complete(self) -> None:
         self.complete = True

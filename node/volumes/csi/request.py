@@ -116,7 +116,7 @@ def secrets(publish: PublishRequest, field: str) -> dict[str, str]:
     if not name:
         return {}
     key = f"{reference.get('namespace') or publish.use.pod.namespace}/{name}"
-    secret = publish.use.around.secrets.get(key)
+    secret = publish.use.surroundings.secrets.get(key)
     if secret is None:
         raise ConfigError(f'fetching {field[0].upper()}{field[1:]} {key} failed: secrets "{name}" not found')
     return {key: base64.b64decode(value).decode("utf-8", "replace") for key, value in secret.data.items()}
@@ -144,9 +144,9 @@ def is_attached(publish: PublishRequest, csi_driver: CSIDriver | None) -> bool:
     return not publish.is_ephemeral and (csi_driver is None or csi_driver.spec.attach_required)
 
 
-def publish_context(publish: PublishRequest, node: str, around: Surroundings) -> tuple[bool, dict[str, str]]:
+def publish_context(publish: PublishRequest, node: str, surroundings: Surroundings) -> tuple[bool, dict[str, str]]:
     """Return whether a volume is attached to the node, and the attachment's metadata."""
-    attachment = around.attachments.get(attachment_name(publish.driver, publish.handle, node))
+    attachment = surroundings.attachments.get(attachment_name(publish.driver, publish.handle, node))
     if attachment is None or attachment.deleting or not attachment.status.attached:
         return False, {}
     return True, dict(attachment.status.attachment_metadata)

@@ -185,7 +185,7 @@ def test_a_volume_that_a_full_disk_turned_read_only_is_repaired_when_nobody_hold
 def test_fs_group_is_not_applied_under_a_running_pod(disk: Disk) -> None:
     def user(uid: str, *, resumed: bool = False) -> VolumeUse:
         pod = Pod.from_dict({"metadata": {"uid": uid}, "spec": {"securityContext": {"fsGroup": 999}}})
-        return dataclasses.replace(disk.use("16Mi"), pod=pod, around=Surroundings(resumed=resumed))
+        return dataclasses.replace(disk.use("16Mi"), pod=pod, surroundings=Surroundings(resumed=resumed))
 
     data = disk.plugin.set_up(user("db")) / "data"
     data.mkdir()
