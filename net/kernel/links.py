@@ -10,9 +10,11 @@ far end already in the pod's namespace, so no half-configured link is ever seen 
 from __future__ import annotations
 
 import errno
+import fcntl
 import ipaddress
 import os
 import socket
+import struct
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -48,6 +50,8 @@ from net.plan import (
     pod_link,
 )
 
+SIOCGIFINDEX = 0x8933
+IFREQ = struct.Struct("16si20x")  # struct ifreq: name, index
 IFF_UP = 0x1
 NUD_PERMANENT = 0x80
 NUD_NOARP = 0x40
@@ -274,8 +278,8 @@ class HostLinks:
         Raises:
             NetworkError: the kernel refused.
         """
-        indexes = [index for name in names if (index := _index_of(name))]
         with _explained("cannot remove the pods' network interfaces"):
+            indexes = [index for name in names if (index := _index_of(name))]
             if len(indexes) == 1:
                 with _ignore_missing():
                     self._route.link("del", index=indexes[0])
@@ -411,11 +415,18 @@ class HostLinks:
 
 
 def _index_of(name: str) -> int:
-    """The number of a link in this thread's namespace, or 0. Asking by netlink costs milliseconds for decoding."""
-    try:
-        return socket.if_nametoindex(name)
-    except OSError:
-        return 0
+    """Return a link's index in this thread's namespace, or 0 if there is no such link. Raises OSError.
+
+    A netlink request costs milliseconds for decoding, and `socket.if_nametoindex` reports every failure as a missing link.
+    """
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as channel:
+        try:
+            reply = fcntl.ioctl(channel, SIOCGIFINDEX, IFREQ.pack(os.fsencode(name), 0))
+        except OSError as error:
+            if error.errno != errno.ENODEV:
+                raise
+            return 0
+    return int(IFREQ.unpack(reply)[1])
 
 
 # --- inside a pod's namespace -----------------------------------------------------------------------------------------

@@ -1,0 +1,24 @@
+"""Looking up links by name."""
+
+from __future__ import annotations
+
+import resource
+from contextlib import closing
+
+import pytest
+
+from net.kernel.links import HostLinks, NetworkError
+from net.kernel.netns import NamespaceThread
+
+
+def test_detach_ignores_a_missing_link_but_reports_a_failed_lookup():
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with closing(NamespaceThread("test")) as thread, closing(HostLinks(thread)) as links:
+        links.detach(["st-missing"])
+
+        resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+        try:
+            with pytest.raises(NetworkError, match="cannot remove the pods' network interfaces: Too many open files"):
+                links.detach(["st-missing"])
+        finally:
+            resource.setrlimit(resource.RLIMIT_NOFILE, limits)
