@@ -47,7 +47,8 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 def client_methods() -> Iterator[Function]:
     """Yield the definitions of `AsyncClient`'s methods, including the inherited ones."""
     for owner in AsyncClient.__mro__[:-1]:
-        yield from (node for node in ast.parse(inspect.getsource(owner)).body[0].body if isinstance(node, Function))
+        definition = ast.parse(inspect.getsource(owner)).body[0]
+        yield from (node for node in ast.iter_child_nodes(definition) if isinstance(node, Function))
 
 
 def class_source() -> str:
@@ -59,6 +60,7 @@ def class_source() -> str:
 
 def _method(node: Function, *, overloaded: bool) -> Iterator[str]:
     decorators = [ast.unparse(decorator) for decorator in node.decorator_list]
+    assert node.returns is not None
     returns = ast.unparse(node.returns)
     for asynchronous, blocking in RETURN_TYPES.items():
         returns = returns.replace(asynchronous, blocking)
@@ -90,7 +92,7 @@ def write() -> None:
             if isinstance(node, ast.Import | ast.ImportFrom) and "__future__" not in ast.unparse(node):
                 imports.add(f"{ast.unparse(node)}\n")
             elif isinstance(node, ast.AnnAssign):  # a constant, which may be a parameter's default
-                imports.add(f"from {owner.__module__} import {node.target.id}\n")
+                imports.add(f"from {owner.__module__} import {ast.unparse(node.target)}\n")
     PATH.write_text(HEADER + "".join(sorted(imports)) + NO_OPTIONS + class_source())
     for command in ("check --fix --select I", "check --fix --select I,F401", "format"):
         subprocess.run([sys.executable, "-m", "ruff", *command.split(), "--quiet", PATH], check=True)

@@ -64,7 +64,7 @@ def forecast_of(act: Act, *more: dict[str, Any]) -> pb.Forecast:
     async def run() -> pb.Forecast:
         simulation = Simulation(Start(Caller("admin", frozenset((MASTERS,))), clock.now(), 0, nodes=1), clock)
         await simulation.begin(iter(()))
-        cluster = simulation._cluster
+        cluster = simulation.cluster
         await cluster.client.apply(f"# YAML{SHOP}", check=True)
         for document in more:
             await cluster.apply(document)

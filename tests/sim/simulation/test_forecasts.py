@@ -165,11 +165,11 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     async def predict() -> pb.Forecast:
         simulation = Simulation(Start(ADMIN, clock.now(), real.store.revision), fork_clock)
         await simulation.begin(chunks_of(list(before.values()), real.store.revision, clock.now()))
-        simulation._cluster.entropy._random.seed(seed)
+        simulation.cluster.entropy._random.seed(seed)
         copy = Copy(real.client, Direct(simulation))  # type: ignore[arg-type]
         await tried(act, copy.client, copy.kill_nodes)
         found = await copy.foretell()
-        await simulation._cluster.stop()
+        await simulation.cluster.stop()
         return found
 
     predicting = fork.run_until_complete(predict())
