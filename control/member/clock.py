@@ -69,10 +69,9 @@ class SteadyClock:
         offset, uptime = self._read_source()
         ahead = offset - self._offset
         if abs(ahead) <= STEP_S + DRIFT * (uptime - self._checked_at):
-            if self._pending_jump is None:
-                self._offset, self._checked_at = offset, uptime
-            else:
-                self._follow(offset, uptime)
+            if self._pending_jump is not None:
+                log.info("the system clock is back at the expected time")
+            self._follow(offset, uptime)
         elif self._pending_jump is None or abs(offset - self._pending_jump[0]) > STEP_S:
             log.warning(
                 "the system clock jumped by %+.1f s: the new time is ignored until it has been stable for %g s",
@@ -85,8 +84,6 @@ class SteadyClock:
             self._follow(offset, uptime)
 
     def _follow(self, offset: float, uptime: float) -> None:
-        if self._pending_jump is not None and self.ahead:
-            log.info("the system clock is back at the expected time")
         self._offset, self._checked_at, self._pending_jump, self.ahead = offset, uptime, None, 0.0
 
     def _read_source(self) -> tuple[float, float]:

@@ -45,6 +45,7 @@ _POD_SPEC: Final = (
 NOT_ACTED_ON: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("", "PersistentVolume"): tuple(f"spec.{source}" for source in _VOLUMES),
     ("", "Pod"): tuple(f"spec.{path}" for path in _POD_SPEC),
+    ("", "PodTemplate"): tuple(f"template.spec.{path}" for path in _POD_SPEC),
     ("apps", "ReplicaSet"): tuple(f"spec.template.spec.{path}" for path in _POD_SPEC),
     ("apps", "Deployment"): tuple(f"spec.template.spec.{path}" for path in _POD_SPEC),
     ("apps", "StatefulSet"): tuple(f"spec.template.spec.{path}" for path in _POD_SPEC),

@@ -11,7 +11,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.manifests import Document
-from steersman_cli.commands.objects.selection import select_objects, selection_options
+from steersman_cli.commands.objects.selection import select_objects, selection_options, split_changes
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman_cli.framework.session import Session, Target
 
@@ -49,9 +49,9 @@ def split(words: tuple[str, ...], kind: MetadataField) -> tuple[tuple[str, ...],
     Raises:
         click.ClickException: an object follows a change, a key is both set and removed, or a label value is invalid.
     """
-    first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
+    names, assignments = split_changes(words)
     changes: dict[str, str | None] = {}
-    for word in words[first:]:
+    for word in assignments:
         key, equals, value = word.partition("=")
         if not equals and not word.endswith("-"):
             raise click.ClickException(f"all resources must be specified before {kind.noun} changes: {word}")
@@ -65,7 +65,7 @@ def split(words: tuple[str, ...], kind: MetadataField) -> tuple[tuple[str, ...],
                 "'-', '_' or '.', and must start and end with an alphanumeric character"
             )
         changes[key] = value if equals else None
-    return words[:first], changes
+    return names, changes
 
 
 def _with_article(noun: str) -> str:

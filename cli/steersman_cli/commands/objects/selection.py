@@ -55,3 +55,9 @@ async def select_objects(
             metadata = document["metadata"]
             selected.append((Target(target.info, (metadata["name"],)), metadata.get("namespace", "")))
     return selected
+
+
+def split_changes(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Split arguments into object names and changes: KEY=VALUE, KEY-, or - for standard input."""
+    first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
+    return words[:first], words[first:]

@@ -6,6 +6,7 @@ read. After a conflict, it reads and changes the object again.
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import re
 import sys
@@ -16,12 +17,14 @@ from typing import Any, Final
 import click
 
 from steersman import quantity
+from steersman._client.watches import Backoff
 from steersman._mergepatch import create_merge_patch
 from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.manifests import Document
 from steersman_cli.commands.objects.generators.access import subjects, subjects_options
-from steersman_cli.commands.objects.selection import select_objects, selection_options
+from steersman_cli.commands.objects.selection import select_objects, selection_options, split_changes
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman_cli.framework.groups import LazyGroup
 from steersman_cli.framework.options import list_option, parse_pairs
@@ -55,12 +58,6 @@ def containers(document: Document, pattern: str = "*") -> list[Document]:
     return [container for container in candidates if fnmatchcase(container["name"], pattern)]
 
 
-def _split(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Split arguments into object names and changes: KEY=VALUE, KEY-, or - for standard input."""
-    first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
-    return words[:first], words[first:]
-
-
 def _run(
     session: Session,
     what: tuple[str, ...],
@@ -72,6 +69,8 @@ def _run(
     """Apply `change` to every selected object, and patch the objects that differ. If `how` is None, write nothing."""
 
     async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
+        loop, backoff = asyncio.get_running_loop(), Backoff(SystemEntropy())
+        deadline = loop.time() + session.timeout
         while True:
             (name,) = target.names
             before = await client.get(target.key, name, namespace, timeout=session.timeout)
@@ -89,10 +88,11 @@ def _run(
             try:
                 how.print_result(await send_write(session, client, "Patch", request), outcome)
             except ApiError as error:
-                if error.reason != "Conflict":
+                if error.reason != "Conflict" or loop.time() >= deadline:
                     raise click.ClickException(
                         f"failed to patch {outcome.removesuffix(' updated')}: {error.message}"
                     ) from error
+                await backoff.pause()
             else:
                 return
 
@@ -128,7 +128,7 @@ def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **opti
     Examples:
       steer set image deploy/web web=web:v2
     """
-    what, changes = _split(words)
+    what, changes = split_changes(words)
     if not changes:
         raise click.ClickException("at least one image update is required")
 
@@ -236,7 +236,7 @@ def selector(session: Session, /, words: tuple[str, ...], how: WriteOptions, **o
     Examples:
       steer set selector service web app=web,tier=front
     """
-    what, changes = _split(words)
+    what, changes = split_changes(words)
     if len(changes) != 1:
         raise click.UsageError("exactly one selector is required, such as app=web,tier=front")
     labels = parse_pairs(changes[0])
@@ -337,7 +337,7 @@ def env(
       steer set env deploy/web LOG=debug OLD-
       steer set env deploy/web --from configmap/settings
     """
-    what, changes = _split(words)
+    what, changes = split_changes(words)
     entries = [*changes, *more]
     if "-" in entries:
         entries = [word for word in entries if word != "-"] + [

@@ -110,8 +110,9 @@ def used_by(instruction: Instruction) -> Iterator[Feature]:
     for mount in map(mount_fields, instruction.flag_values("--mount")):
         if not mount.get("target", "/").startswith("/"):
             yield Feature.RELATIVE_MOUNT
-        if mount.get("type", "bind") == "bind" and "from" not in mount:
-            yield Feature.BIND_MOUNT
+        if mount.get("type", "bind") == "bind":
+            if "from" not in mount:
+                yield Feature.BIND_MOUNT
             if is_writable(mount):
                 yield Feature.WRITABLE_MOUNT
         if "required" in mount:

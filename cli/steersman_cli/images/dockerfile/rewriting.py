@@ -146,6 +146,8 @@ class _Step:
                 )
                 if Feature.WRITABLE_MOUNT in self._missing and features.is_writable(mount):
                     mount |= self._mounted_copy(mount.get("source", "."), f"{self._name}-{number}")
+            elif Feature.WRITABLE_MOUNT in self._missing and "from" in mount and features.is_writable(mount):
+                self._warn(Feature.WRITABLE_MOUNT, f"later instructions see the changes to {mount['from']}")
             if Feature.SECRET_VARIABLE in self._missing and "env" in mount:
                 exports += self._export(mount)
         command = self._script(mounts) if instruction.heredocs else instruction.text

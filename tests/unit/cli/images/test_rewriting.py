@@ -147,3 +147,8 @@ def test_the_best_working_builder_is_chosen(monkeypatch, answers, chosen):
     if not chosen.startswith("docker"):
         with pytest.raises(BuildError, match="cannot build with docker"):
             builders.choose("docker", print)
+
+
+def test_a_writable_mount_of_a_stage_is_warned_about(rewrite, warnings):
+    assert "from=one,target=/src,rw make" in rewrite("FROM a AS one\nFROM b\nRUN --mount=from=one,target=/src,rw make")
+    assert "later instructions see the changes" in warnings[0]

@@ -83,3 +83,15 @@ def test_slow_corrections_and_sleep_are_followed() -> None:
     assert seconds(clock) == pytest.approx(machine.up + machine.error)
     machine.set(machine.error + STEP_S * 0.9)
     assert seconds(clock) == pytest.approx(machine.up + machine.error)
+
+
+@pytest.mark.parametrize("is_taken_back", [True, False])
+def test_only_a_jump_that_is_taken_back_is_logged_as_such(caplog, is_taken_back: bool) -> None:
+    caplog.set_level("INFO")
+    machine = Machine()
+    clock = SteadyClock(machine)
+    for error in (7200.0, 0.0 if is_taken_back else 7200.0):
+        machine.set(error)
+        clock.now()
+        machine.up += ACCEPT_JUMP_AFTER_S
+    assert ("back at the expected time" in caplog.text) == is_taken_back

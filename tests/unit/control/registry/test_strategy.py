@@ -370,3 +370,10 @@ def test_a_service_drops_only_the_fields_that_no_longer_apply(client, service, s
     new["spec"] |= change
     prepare_update(client.resource(service), new, old, client.context)
     assert new["spec"].get("externalTrafficPolicy") == traffic_policy
+
+
+def test_a_pod_template_is_warned_about_like_a_pod(client: Any, pod: Any) -> None:
+    template = {"spec": pod.pop("spec") | {"securityContext": {"windowsOptions": {"runAsUserName": "app"}}}}
+    resource, document, _ = client.decode(pod | {"kind": "PodTemplate", "template": template})
+    [warning] = prepare_create(resource, document, client.context)
+    assert warning.startswith("template.spec.securityContext.windowsOptions is stored but has no effect")

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 
+import grpc.aio
 import pytest
 
 from control.sessions import coordinator as coordinator_module
+from control.sessions import relay_pb2_grpc
 from control.sessions import sessions as sessions_module
 from control.sessions.coordinator import ReferralError
 from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.published import document
 from control.sessions.relay import proxies
-from control.sessions.sessions import Session
+from control.sessions.relay.client import RelayClient
+from control.sessions.relay.server import Relays
+from control.sessions.sessions import Session, Sessions
 from steersman.errors import ApiError
 from steersman.types import ObjectMeta, Pod
 from steersman.types.proxy import ProxyHost
 from steersman.v1 import node_pb2
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 from tests.unit.control.sessions.plane import Agent, Plane, coordinator, observed, running_plane, sessions
 
 
@@ -193,3 +198,33 @@ async def test_a_session_stays_with_the_leader_if(reason: str, plane: Plane, mon
 
     assert leader.endpoint("node-1") is not None
     assert (await agent.heartbeat()).reconnect_seconds != pytest.approx(coordinator_module.AT_ONCE_S)
+
+
+@pytest.mark.parametrize("leader_notices", [True, False])
+async def test_a_session_outlives_a_broken_relay_to_the_same_leader(plane: Plane, monkeypatch, leader_notices) -> None:
+    monkeypatch.setattr(relay_pb2_grpc, "SessionRelayStub", lambda call: SimpleNamespace(Relay=lambda: call))
+    heartbeats = Heartbeats(plane.clock)
+    relays = Relays(coordinator(plane, heartbeats), plane.feeds, heartbeats, plane.lease)
+    follower = Sessions(plane.feeds)
+
+    async def connect():
+        up, down = asyncio.Queue(), asyncio.Queue()
+        call = SimpleNamespace(read=down.get, write=up.put, cancel=lambda: None)
+        server = asyncio.create_task(relays.serve("control-2", SimpleNamespace(read=up.get, write=down.put)))
+        client = asyncio.create_task(RelayClient(follower, plane.feeds).run(call, lambda: True))
+        plane.tasks += [server, client]
+        await until(lambda: follower.has_leader, "the relay is open")
+        return (down, client), (up, server)
+
+    ends = await connect()
+    agent = Agent(plane, follower, "node-1")
+    await agent.heartbeat()
+    for incoming, task in ends if leader_notices else ends[:1]:
+        incoming.put_nowait(grpc.aio.EOF)
+        await task
+    agent.send(heartbeat=node_pb2.Heartbeat(sequence=2))
+
+    await connect()
+
+    assert (await agent.receive("heartbeat_ack")).sequence == 2
+    assert not agent.session.done()

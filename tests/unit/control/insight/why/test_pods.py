@@ -199,3 +199,9 @@ def test_a_refused_probe_names_the_listening_port_if_the_caller_may_see_it(kind:
     assert "the probe's port to 8080" in answer.remedy
     world.agents.forbidden = {"pods/portforward"}
     assert "8080" not in texts(world.why("Pod", "web"))
+
+
+def test_a_windows_pod_is_told_to_use_linux() -> None:
+    world = World()
+    world.put(pod(status={"phase": "Failed", "reason": "PodOSNotSupported"}))
+    assert "os.name to linux" in world.why("Pod", "web").answer
