@@ -37,6 +37,7 @@ from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from node.checks import ports
 from node.volumes import freezer
+from steersman._files import write_atomically
 from steersman_cli.machine.invoker import PROXY_VARIABLES
 
 OPEN_FILES = 65536
@@ -195,7 +196,7 @@ def _configure(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
     etc.mkdir(parents=True, exist_ok=True)
     if host.role == "node":
         (etc / "containerd.toml").write_text(CONTAINERD_CONFIG)
-        write_private(etc / Path(JOIN_TOKEN).name, secrets["join_token"] + "\n")
+        write_atomically(etc / Path(JOIN_TOKEN).name, secrets["join_token"] + "\n", 0o600)
         if not topology.offline:
             nodes.configure(topology, etc)
     elif host.role == "registry":
@@ -204,13 +205,6 @@ def _configure(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
         monitoring.configure(etc)
     elif topology.monitoring:
         monitoring.configure_member(etc)
-
-
-def write_private(path: Path, text: str) -> None:
-    """Write a file that only its owner can read, from the start."""
-    with open(path, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        os.fchmod(file.fileno(), 0o600)  # one that was there before may have been readable
-        file.write(text)
 
 
 def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
@@ -225,7 +219,7 @@ def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
     directory = topology.host_directory(host)
     (directory / "log").mkdir(parents=True, exist_ok=True)
     path = directory / "host.json"
-    write_private(path, json.dumps(_description(topology, host, secrets)))
+    write_atomically(path, json.dumps(_description(topology, host, secrets)), 0o600)
     script = host_init.__file__
     argv = [
         *("nsenter", f"--net=/run/netns/{topology.namespace(host)}"),
@@ -242,7 +236,7 @@ def supervise(topology: Topology, name: str, programs: dict[str, list[str]], env
     services = [
         {"name": program, "argv": argv, "log": str(log), "env": env or {}} for program, argv in programs.items()
     ]
-    write_private(description, json.dumps({"services": services}))
+    write_atomically(description, json.dumps({"services": services}), 0o600)
     start([sys.executable, "-S", "-E", "-s", host_init.__file__, str(description)], f"{topology.cgroup}/{name}", log)
 
 

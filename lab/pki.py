@@ -7,8 +7,9 @@ from pathlib import Path
 
 from control.ca import certificates, files
 from control.ca.certificates import CertificatePair
-from lab import etcd, hosts, monitoring
+from lab import etcd, monitoring
 from lab.topology import Host, Topology
+from steersman._files import write_atomically
 from steersman.clock import SystemClock, SystemEntropy
 
 ADMIN_GROUPS = ("system:masters",)
@@ -42,7 +43,7 @@ def create_member(topology: Topology, host: Host, token: str) -> None:
     """A member's certificate, and the join token that a new cluster accepts."""
     directory = topology.host_directory(host) / "etc" / "pki"
     files.create_member(directory, topology.directory / "pki", host.name, [host.address], SystemClock())
-    hosts.write_private(directory / "join-token", token + "\n")
+    write_atomically(directory / "join-token", token + "\n", 0o600)
 
 
 def ca_hash(topology: Topology) -> str:

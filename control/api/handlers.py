@@ -63,12 +63,14 @@ _type_meta = msgspec.json.Decoder(_TypeMeta)
 class Handlers:
     """The object service of one member."""
 
-    def __init__(self, context: ApiContext) -> None:
+    def __init__(self, context: ApiContext, simulation_settings: Settings | None = None) -> None:
         self.context = context
         self.reads = ObjectReader(context)
         self.watching = WatchReader(context, self.reads)
         self.reasons = ReasonReader(context, self.reads.history)
-        self.simulations = Simulations(context, Settings(context.admission, context.network, context.root_ca))
+        self.simulations = Simulations(
+            context, simulation_settings or Settings(context.admission, context.network, context.root_ca)
+        )
         self._allocator = Allocator(context)
         self._engine = Engine(context)
         context.virtuals.setdefault(COMPONENT_STATUSES.prefix, ComponentStatuses(context))

@@ -61,7 +61,7 @@ from control.api.rest.router import Router
 from control.api.rest.server import version_document
 from control.api.rest.streams.service import Streams
 from control.api.scheduling import SchedulingHandlers
-from control.api.simulations import Settings, Simulations
+from control.api.simulations import Settings
 from control.api.webhooks.admission import WebhooksAndPolicies
 from control.api.webhooks.client import WebhookClient
 from control.api.webhooks.conversion import converter_of
@@ -163,7 +163,10 @@ class Member:
         )
         self._auditor = startup.auditor(config, clock, entropy)
         self._calls = CallLog(self._auditor, self.context.registry, entropy) if self._auditor is not None else None
-        self.handlers = Handlers(self.context)
+        settings = Settings(
+            admission_config, network, self.context.root_ca, config.node_lease_s, config.load_balancer_addresses
+        )
+        self.handlers = Handlers(self.context, settings)
         self._flows = FlowControl(self.store, clock, self.registry)
         self.members = Members(self.store, lambda: self.store.raft.addresses, config.grpc_port)
         self._link = LeaderClient(self.leadership, self.members.grpc_address, self._credentials, clock, entropy)
@@ -183,10 +186,6 @@ class Member:
         self._membership = MembershipHandlers(self.context, self.store.raft, self.members, etcd)
         self._encryption = EncryptionHandlers(self.context, self.store.raft)
         self._snapshots = SnapshotHandlers(self.context, self.store.raft, clock, version=VERSION, pki=self._pki)
-        settings = Settings(
-            admission_config, network, self.context.root_ca, config.node_lease_s, config.load_balancer_addresses
-        )
-        self._simulations = self.handlers.simulations = Simulations(self.context, settings)
         self._reports = Reports(self.context, settings, version=VERSION)
         self.caller = identity.member(config.name)
         self._scheduled_snapshots = backups.ScheduledSnapshots(
@@ -327,7 +326,7 @@ class Member:
         scheduling = SchedulingServicer(
             SchedulingHandlers(self.context, self.handlers, self._leader.offers), self._link, callers, self.clock
         )
-        simulation = SimulationServicer(self._simulations, self._reports, callers, self._calls)
+        simulation = SimulationServicer(self.handlers.simulations, self._reports, callers, self._calls)
         if self._auditor is not None:
             objects.calls = cluster.calls = encryption.calls = self._calls
         for_users: tuple[Register, ...] = (
@@ -399,7 +398,7 @@ class Member:
             await self._rest.stop()
         await self._link.close()
         await self._webhooks.close()
-        self._simulations.close()
+        self.handlers.simulations.close()
         self._policies.close()
         if self._auditor is not None:
             self._auditor.close()

@@ -333,6 +333,7 @@ class Registry:
 
     Attributes:
         generation: increases whenever `resources` changes. Discovery and OpenAPI use it to invalidate their caches.
+        by_prefix: the stored kinds, by the prefix of their store keys.
     """
 
     def __init__(self, resources: Iterable[Resource]) -> None:
@@ -373,8 +374,18 @@ class Registry:
                     by_name.setdefault(f"{name}.{resource.group}", resource)
                     by_name.setdefault(f"{name}.{resource.version}.{resource.group}", resource)
         self.resources = resources
+        self.by_prefix = {resource.prefix: resource for resource in reversed(resources) if not resource.virtual}
         self.has_virtual = any(resource.virtual for resource in resources)
         self._by_kind, self._by_name = by_kind, by_name
+
+    def place_of(self, key: str) -> tuple[Resource, str, str] | None:
+        """Split a store key into resource, namespace and name. Return None if it is not an object's key."""
+        prefix_end = key.find("/", key.find("/", 1) + 1)
+        resource = self.by_prefix.get(key[: prefix_end + 1])
+        if resource is None:
+            return None
+        namespace, _, name = key[prefix_end + 1 :].rpartition("/")
+        return resource, namespace, name
 
     def find(self, *, api_version: str = "", kind: str = "", name: str = "") -> Resource:
         """Look up a resource by kind or by name ("pods", "pod", "po", "deployments.apps").

@@ -174,8 +174,9 @@ class Coordinator:
         """Begin a session and send its Welcome. Raises ApiError."""
         node = endpoint.hello.node_name
         self._heartbeats.beat(node, endpoint.follower)
-        stays = self._follower_for(node) is not None
-        self._refer(node, endpoint.follower)
+        follower = self._follower_for(node)
+        stays = follower is not None
+        self._refer(node, endpoint.follower, follower or endpoint.follower)
         if self._take_certificate is not None:
             await self._take_certificate(node, endpoint.certificate)
         pod_cidr, since = await self._admit(node, endpoint.hello.node_json)
@@ -257,9 +258,8 @@ class Coordinator:
         names = sorted(name for name in self.followers if name != node and self._heartbeats.is_relaying(name))
         return names[zlib.crc32(node.encode()) % len(names)] if names else None
 
-    def _refer(self, node: str, asked: str) -> None:
+    def _refer(self, node: str, asked: str, chosen: str) -> None:
         """Spread the nodes over the followers. Raises ReferralError unless the member that was `asked` may serve it."""
-        chosen = self._follower_for(node) or asked
         if chosen == asked:
             self._referred.pop(node, None)
             return

@@ -75,7 +75,7 @@ class Session:
         self.state = relay_pb2.Resume(hello=hello)
         self.state.hello.ClearField("node_json")
         self.problem: ApiError | None = None
-        self._feed: Feed | None = None
+        self._pending = asyncio.Event()  # wakes `write`, which replaces it with the feed's event
         self._urgent: deque[node_pb2.GatewayMessage] = deque()
         self._heartbeat: node_pb2.AgentMessage | None = None  # the newest one, until it is acknowledged
         self._reports: dict[int, node_pb2.AgentMessage] = {}  # by sequence, until they are acknowledged
@@ -109,7 +109,7 @@ class Session:
             case "status_ack":
                 self._reports.pop(message.status_ack.sequence, None)
         self._urgent.append(message)
-        self._wake_writer()
+        self._pending.set()
 
     def end(self, problem: ApiError) -> None:
         self.problem = self.problem or problem
@@ -121,15 +121,11 @@ class Session:
     def close(self) -> None:
         """Nothing more is sent."""
         self._closed = True
-        self._wake_writer()
-
-    def _wake_writer(self) -> None:
-        if self._feed is not None:
-            self._feed.pending.set()
+        self._pending.set()
 
     async def write(self, feed: Feed, context: Any) -> None:
         """Send until closed."""
-        self._feed = feed
+        self._pending = feed.pending
         while not self._closed:
             if not self._urgent:
                 await feed.pending.wait()

@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from control import registry
+from control.registry.kinds.networking import ingress_backends
 from control.store.interface import KeyValue
 from steersman_common.references import pod_references
 
@@ -191,9 +192,7 @@ def _stale_environments(before: Snapshot, after: Snapshot, namespace: str, may_r
 def _backends(state: Snapshot, namespace: str) -> Iterator[tuple[str, str, str, int | str]]:
     """The key of each Ingress and route, with the namespace, name and port of each of its Services."""
     for key, ingress in state.objects("/networking.k8s.io/ingresses/", namespace):
-        spec = ingress["spec"]
-        paths = (path for rule in spec.get("rules", ()) for path in rule.get("http", {}).get("paths", ()))
-        for backend in (spec.get("defaultBackend", {}), *(path["backend"] for path in paths)):
+        for _, _, backend in ingress_backends(ingress["spec"]):
             if service := backend.get("service"):
                 yield key, namespace, service["name"], service["port"].get("number") or service["port"].get("name", "")
     for key, route in (entry for prefix in ROUTES for entry in state.objects(prefix, namespace)):

@@ -104,7 +104,6 @@ def _add_damage(
     may: IsAllowed,
 ) -> None:
     """Add the delayed damage, and the assumptions about autoscalers and CronJobs, of the namespaces that change."""
-    resources = _by_prefix(kinds)
     namespaces = {
         kv.key.split("/")[3] if resource.namespaced else ""
         for resource, old, new in differing
@@ -115,12 +114,12 @@ def _add_damage(
     old, new = damage.Snapshot(before), damage.Snapshot(after)
 
     def may_read(prefix: str, namespace: str, name: str) -> bool:
-        return may(resources[prefix], namespace, name)
+        return may(kinds.by_prefix[prefix], namespace, name)
 
     def visible(harms: Iterable[damage.Harm]) -> Iterable[Thing]:
         for key, reason in harms:
-            resource, (namespace, name) = resources[_prefix(key)], key.split("/")[3:]
-            if may(resource, namespace, name):
+            if (place := kinds.place_of(key)) and may(*place):
+                resource, namespace, name = place
                 yield Thing(
                     api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name, reason=reason
                 )
@@ -142,26 +141,16 @@ def _add_damage(
         result.assumptions.extend(entry.reason for entry in visible(uncertain))
 
 
-def _by_prefix(kinds: Registry) -> dict[str, Resource]:
-    return {resource.prefix: resource for resource in reversed(kinds.resources) if not resource.virtual}
-
-
-def _prefix(key: str) -> str:
-    return "/".join(key.split("/", 3)[:3]) + "/"
-
-
 def _differing(
     before: State, after: State, kinds: Registry
 ) -> Iterable[tuple[Resource, KeyValue | None, KeyValue | None]]:
     """Yield the resource and both versions of each changed object, in key order."""
-    resources = _by_prefix(kinds)
     for key in sorted(before.keys() | after.keys()):
         old, new = before.get(key), after.get(key)
         if old is new or (old is not None and new is not None and old.mod_revision == new.mod_revision):
             continue
-        resource = resources.get(_prefix(key))
-        if resource is not None:
-            yield resource, old, new
+        if place := kinds.place_of(key):
+            yield place[0], old, new
 
 
 def thing(resource: Resource, document: Document, owners: _Owners) -> Thing:

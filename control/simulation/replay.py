@@ -166,12 +166,11 @@ class Replay:
     def _record_writes(self, records: Sequence[snapshot.Record]) -> None:
         """Record the writes that controllers made in the cluster."""
         actors = {runtime.name for runtime in self._cluster.controllers.runtimes} | {scheduler.NAME}
-        prefixes = {resource.prefix: resource for resource in self._cluster.context.registry.resources}
         for key, value, _, revision, deleted, actor, _, _ in records:
-            resource = prefixes.get("/".join(key.split("/", 3)[:3]) + "/")
-            if actor not in actors or resource is None or key.startswith(EVENTS):
+            place = self._cluster.context.registry.place_of(key)
+            if actor not in actors or place is None or key.startswith(EVENTS):
                 continue
-            namespace, _, name = key[len(resource.prefix) :].rpartition("/")
+            resource, namespace, name = place
             node = ""
             before = self._cluster.store.peek(key)
             if actor == scheduler.NAME and resource.kind == "Pod" and not deleted and before is not None:

@@ -19,7 +19,7 @@ from steersman_cli.framework.progress import on_interrupt
 
 
 @contextmanager
-def _reported() -> Iterator[None]:
+def _recovery_errors() -> Iterator[None]:
     from control.ca.certificates import CertificateError
     from control.store.interface import StoreError
     from control.store.recovery import RecoveryError
@@ -42,7 +42,7 @@ def _confirmation(yes: bool) -> Callable[[str], None]:
 @on_interrupt(cli.REPEAT)
 def recover(*, yes: bool, timeout_s: float, output: str) -> None:
     """Carry out `steer cluster recover --apply`."""
-    with cli.this_host() as host, _reported():
+    with cli.this_host() as host, _recovery_errors():
         from installer import quorum
 
         result = quorum.recover(host, _confirmation(yes), timeout_s)
@@ -93,7 +93,11 @@ def restore(
       # All other machines are lost, too
       sudo steer cluster restore --repo /mnt/backups --password-file ~/backup-password --delete-missing-nodes
     """
-    with cli.this_host() as host, _reported(), open_repository(repo, password_file, restic_flags) as (restic, progress):
+    with (
+        cli.this_host() as host,
+        _recovery_errors(),
+        open_repository(repo, password_file, restic_flags) as (restic, progress),
+    ):
         from installer import restore as steps
 
         def confirm(question: str) -> None:

@@ -19,6 +19,7 @@ from pathlib import Path
 
 from lab import cgroups, cluster, hosts, network, registry_images
 from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, Host, LabError, Topology
+from steersman._files import write_atomically
 
 LAYERS = Path("/var/cache/steersman/bare")
 DPKG_LOCK = Path("/var/lib/dpkg/lock-frontend")  # apt's and dpkg's own
@@ -119,7 +120,7 @@ class BareLab:
         for name in ("work", "root", *PRIVATE_DIRECTORIES.values()):
             (disk / name).mkdir()
         (disk / "home/.ssh").mkdir(mode=0o700)
-        hosts.write_private(disk / "home/.ssh/authorized_keys", self.key.with_suffix(".pub").read_text())
+        write_atomically(disk / "home/.ssh/authorized_keys", self.key.with_suffix(".pub").read_text(), 0o600)
         etc = disk / "written/etc"
         (etc / "hostname").write_text(f"{host.name}\n")
         (etc / "hosts").write_text(f"127.0.0.1 localhost\n{host.address} {host.name}\n")

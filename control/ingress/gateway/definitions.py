@@ -3,6 +3,8 @@
 They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its
 experimental channel. Definitions that a user installs replace these (`control.api.writes.builtin_definitions`), and are
 never overwritten by them.
+
+The module is long because it is one table of schemas that share their parts.
 """
 
 from __future__ import annotations

@@ -13,6 +13,7 @@ from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.why import certificates, connections, requests, services
 from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
 from control.insight.why.view import View
+from control.registry.kinds.networking import ingress_backends
 from steersman.answers import Finding
 from steersman.types import Service
 from steersman.types.meta import PartialObject
@@ -31,7 +32,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     faults = list(class_faults(view, ingress))
     is_builtin = not faults
     routes = []
-    for host, path, backend in _backends(spec):
+    for host, path, backend in ingress_backends(spec):
         service = backend.get("service") or {}
         port = service.get("port") or {}
         port_name = str(port.get("name") or port.get("number") or "")
@@ -163,15 +164,6 @@ def _urls(spec: Document) -> list[Url]:
     secure = {host for entry in spec.get("tls") or () if entry.get("secretName") for host in entry.get("hosts") or ()}
     urls = (
         requests.sample_url("https", host, 443, path) if host in secure else requests.sample_url("http", host, 80, path)
-        for host, path, _ in _backends(spec)
+        for host, path, _ in ingress_backends(spec)
     )
     return list(dict.fromkeys(filter(None, urls)))
-
-
-def _backends(spec: Document) -> Iterator[tuple[str, str, Document]]:
-    """Host, path and backend of each rule."""
-    if default := spec.get("defaultBackend"):
-        yield "", "", default
-    for rule in spec.get("rules") or ():
-        for path in (rule.get("http") or {}).get("paths") or ():
-            yield rule.get("host", ""), path.get("path", ""), path.get("backend") or {}

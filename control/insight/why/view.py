@@ -53,9 +53,6 @@ class View:
         self.hidden: dict[str, None] = {}
         self._source = source
         self._registry = registry
-        self._resources = {
-            resource.prefix: resource for resource in reversed(registry.resources) if not resource.virtual
-        }
         self._values: dict[str, KeyValue | None] = {}
 
     def at(self, revision: int) -> View:
@@ -121,7 +118,7 @@ class View:
 
     def kinds(self) -> Iterable[Resource]:
         """All kinds that are stored, each in one version."""
-        return self._resources.values()
+        return self._registry.by_prefix.values()
 
     def events(self, uid: str, namespace: str) -> Sequence[Event]:
         """Return an object's events, oldest first."""
@@ -163,12 +160,7 @@ class View:
 
     def place_of(self, key: str) -> tuple[Resource, str, str] | None:
         """Split a store key into resource, namespace and name. Return None if it is not an object's key."""
-        prefix_end = key.find("/", key.find("/", 1) + 1)
-        resource = self._resources.get(key[: prefix_end + 1])
-        if resource is None:
-            return None
-        namespace, _, name = key[prefix_end + 1 :].rpartition("/")
-        return resource, namespace, name
+        return self._registry.place_of(key)
 
     # --- time ---
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import datetime as dt
 import ipaddress
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from control.registry import formats
@@ -37,6 +37,15 @@ def wildcard_subdomain(value: str) -> str | None:
 
 
 # --- Ingress --------------------------------------------------------------------------------------------------------
+
+
+def ingress_backends(spec: Document) -> Iterator[tuple[str, str, Document]]:
+    """Yield the host, path and backend of an Ingress's default backend and of each of its paths."""
+    if default := spec.get("defaultBackend"):
+        yield "", "", default
+    for rule in spec.get("rules") or ():
+        for path in (rule.get("http") or {}).get("paths") or ():
+            yield rule.get("host", ""), path.get("path", ""), path.get("backend") or {}
 
 
 def _default_ingress(document: Document) -> None:
