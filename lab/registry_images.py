@@ -18,7 +18,8 @@ from lab.images import BuiltImage, File
 from lab.topology import LAB_REGISTRY, REGISTRY_ADDRESS, REGISTRY_PORT, LabError, Topology
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
+from steersman_cli.images import retries
+from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.reference import Reference, parse
 
 REGISTRY_START_S = 30.0  # it answers within a fraction of a second unless the machine is busy
@@ -168,7 +169,7 @@ def _push_if_absent(registry: ClusterRegistry, name: Reference, image: BuiltImag
                 registry.put_blob(name, blob.digest, len(blob.data), (blob.data,))
         registry.put_manifest(name, image.manifest.media_type, image.manifest.data)
 
-    retry_push(upload, lambda _: None)
+    retries.retry_push(upload, lambda _: None)
     return True
 
 

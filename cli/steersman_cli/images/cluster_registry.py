@@ -13,8 +13,7 @@ from __future__ import annotations
 import io
 import json
 import ssl
-import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
@@ -25,6 +24,7 @@ from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - relea
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman_cli import https
+from steersman_cli.images import retries
 from steersman_common.images import client, errors, manifests, namespaces, refusals, transport
 from steersman_common.images.reference import ImageNameError, Reference, parse
 
@@ -190,21 +190,6 @@ class ClusterRegistry:
             refusals.drain(self._client.request("DELETE", self._repository(image), f"manifests/{image.target}"))
 
 
-class _InterruptedError(ApiError):
-    """The cluster has no leader, or a new leader that does not know what was uploaded to the previous one."""
-
-
-def retry_push(push: Callable[[], None], say: Callable[[str], None]) -> None:
-    """Call `push`, which uploads an image's missing blobs and its manifests, again if the leader changed meanwhile."""
-    for pause_s in client.BACKOFF_S:
-        try:
-            return push()
-        except _InterruptedError as error:
-            say(f"repeating the interrupted upload: {error.message}")
-            time.sleep(pause_s)
-    return push()
-
-
 class _Body(io.RawIOBase):
     """A response's body as a file."""
 
@@ -230,4 +215,4 @@ def _as_api_error() -> Iterator[None]:
     except errors.RegistryError as error:
         reason = _REASONS.get(error.status, "BadRequest" if 400 <= error.status < 500 else "ServiceUnavailable")
         interrupted = error.status == 503 or any(message in error.reason for message in _LOST_UPLOAD)
-        raise (_InterruptedError if interrupted else ApiError)(reason, error.reason or str(error)) from None
+        raise (retries.PushInterruptedError if interrupted else ApiError)(reason, error.reason or str(error)) from None

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
-from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
+from steersman_cli.images import retries
+from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.images.stored import stored_manifests
 from steersman_common.images import logins
 from steersman_common.images.client import Client
@@ -53,7 +54,7 @@ def pull(name: Reference, cluster: ClusterRegistry, platforms: Sequence[Platform
                     name, manifest.media_type, manifest.data, stored_tag(name) if manifest is top else manifest.digest
                 )
 
-        retry_push(upload, say)
+        retries.retry_push(upload, say)
 
 
 def _for_platforms(top: Manifest, remote: RemoteImage, platforms: Sequence[Platform], say: Progress) -> list[Manifest]:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import IO, Any
 
 from steersman.deprecation import renamed_names
-from steersman_cli.images import stored
+from steersman_cli.images import retries, stored
 from steersman_cli.images.archives import (
     INDEXES,  # noqa: F401 - a released name of this module
     Archive,
@@ -17,7 +17,7 @@ from steersman_cli.images.archives import (
     ArchiveWriter,
     Image,
 )
-from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
+from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images import errors, platforms
 from steersman_common.images import manifests as image_manifests
 from steersman_common.images.reference import Reference
@@ -39,7 +39,7 @@ def load(archive: Archive, registry: ClusterRegistry, names: Sequence[Reference]
         if not image_names:
             raise ArchiveError("its image has no name: specify one with --tag NAME")
         for name in image_names:
-            retry_push(partial(_load_one, archive, image, name, registry, say), say)
+            retries.retry_push(partial(_load_one, archive, image, name, registry, say), say)
             loaded.append(name)
     return loaded
 

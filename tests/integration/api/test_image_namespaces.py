@@ -10,7 +10,8 @@ import pytest
 
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
-from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
+from steersman_cli.images import retries
+from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.namespaces import qualified
 from steersman_common.images.reference import parse
 from tests.integration.registries import index_of, noisy_image
@@ -64,7 +65,7 @@ def push(images, name, image):
         upload(images, name, image.config, *image.layers)
         images.put_manifest(name, image.manifest.media_type, image.manifest.data)
 
-    retry_push(attempt, print)  # on a busy machine, the leader can change
+    retries.retry_push(attempt, print)  # on a busy machine, the leader can change
 
 
 def reason_of(call, *arguments):

@@ -15,9 +15,9 @@ import pytest
 from lab import images as made
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
-from steersman_cli.images import bases, copying, transfer
+from steersman_cli.images import bases, copying, retries, transfer
 from steersman_cli.images.archives import ArchiveWriter, opened
-from steersman_cli.images.cluster_registry import ClusterRegistry, retry_push
+from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_common.images.manifests import STAND_IN
 from steersman_common.images.platforms import Platform
 from steersman_common.images.reference import parse
@@ -62,7 +62,7 @@ def push(to, name, layer):
             to.put_blob(name, digest_of(blob), len(blob), (blob,))
         to.put_manifest(name, OCI, data)
 
-    retry_push(attempt, print)
+    retries.retry_push(attempt, print)
     return digest_of(data)
 
 
