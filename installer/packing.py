@@ -256,6 +256,8 @@ def convert(archive: Path, directory: Path, target: Platform) -> None:
         source_site = source.platform.site_packages(Path(unpacked))
         for package in source_site.glob("steersman*"):
             shutil.copytree(package, site / package.name, ignore=shutil.ignore_patterns("__pycache__"))
+    if not (site / "steersman_cli").exists():  # Steersman 0.3 and earlier
+        (directory / "bin" / "steer").write_text(LAUNCHER.format("from steersman.cli.__main__ import main"))
     lock_file = site / "steersman_servers" / "installer" / LOCK_FILE.name
     if not lock_file.exists():  # Steersman 0.3 and earlier
         click.echo(f"warning: {archive} has no lock file, so it gets the dependencies of {LOCK_FILE}", err=True)

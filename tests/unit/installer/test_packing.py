@@ -1,5 +1,10 @@
 """Releases get the dependencies of the lock file."""
 
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
 
 from installer import packing
@@ -25,3 +30,16 @@ def test_no_archive_is_built_from_other_versions(tmp_path, monkeypatch):
     monkeypatch.setattr(Platform, "locked", lambda _self: locked)
     with pytest.raises(InstallError, match=r"requirements\.lock: click=="):
         packing.build(tmp_path / "release.tar.gz", Platform.native())
+
+
+@pytest.mark.parametrize("package", ["steersman/cli", "steersman_cli"])
+def test_steer_starts_in_a_converted_archive_of_either_layout(package, tmp_path, monkeypatch):
+    monkeypatch.setattr(packing, "_download_dependencies", lambda *_: None)
+    source, converted, target = tmp_path / "source", tmp_path / "converted", Platform("3.13", "aarch64")
+    directory = Platform.native().site_packages(source) / package
+    directory.mkdir(parents=True)
+    (directory / "__main__.py").write_text("def main(): print('started')")
+    (source / "VERSION").write_text(f"0.3.0\n{Platform.native()}\nabc\n")
+    packing.convert(Path(shutil.make_archive(source, "gztar", source)), converted, target)
+    command = [sys.executable, "-S", converted / "bin" / "steer"]
+    assert subprocess.check_output(command, env={"PYTHONPATH": target.site_packages(converted)}) == b"started\n"
