@@ -21,6 +21,7 @@ import struct
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
@@ -115,7 +116,9 @@ def _readable_paths() -> list[Path]:
     """Not all of `sys.path`: an editable installation adds a whole checkout, where a user may keep keys."""
     prefixes = (sys.prefix, sys.base_prefix)
     modules = [path for path in map(Path, sys.path) if any(map(path.is_relative_to, prefixes))]
-    return [*modules, Path(sys.base_prefix, "lib"), Path(__file__).parent, *map(Path, SYSTEM_PATHS)]
+    specs = map(find_spec, ("steersman", "steersman_common", "steersman_cli"))  # see `steersman._moved`
+    packages = [Path(spec.origin).parent for spec in specs if spec and spec.origin]
+    return [*modules, *packages, Path(sys.base_prefix, "lib"), *map(Path, SYSTEM_PATHS)]
 
 
 def _restrict_reading() -> bool:

@@ -19,7 +19,7 @@ USER = 60998
 LAUNCHER = f"""
 import os, sys
 from steersman import policyworker
-from steersman_common import seccomp
+from steersman import _seccomp as seccomp
 os.setgroups([]); os.setgid({USER}); os.setuid({USER})
 rules = [seccomp.Rule(call, seccomp.fail_with(int(sys.argv[1]))) for call in sys.argv[2:]]
 seccomp.install(seccomp.compile_filter(seccomp.ALLOW, rules))
@@ -33,6 +33,8 @@ KERNELS = {
 POLICY = """
 import ctypes, datetime, decimal, fcntl, hashlib, ipaddress, mmap, os, random, resource, socket, subprocess, uuid, yaml
 from urllib import parse
+from steersman.compose import notes
+from steersman.images import reference
 from steersman.policies import validate
 
 @validate("pods")
@@ -65,6 +67,7 @@ ALLOWED = {
     "yaml.safe_load('a: 1')": {"a": 1},
     "len(hashlib.sha256(uuid.uuid4().bytes).hexdigest())": 64,
     "parse.urlsplit('https://bücher.example/').hostname.encode('idna')": b"xn--bcher-kva.example",
+    "reference.parse('nginx').domain": "docker.io",
     "float(fractions.Fraction(1, 2))": 0.5,
 }
 
