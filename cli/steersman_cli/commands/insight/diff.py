@@ -245,12 +245,14 @@ def masked(document: Document, other: Document | None, mark: str = "before") -> 
     """Hide a Secret's values, and mark the values that differ from `other`. Other kinds are returned unchanged."""
     if document["kind"] != "Secret":
         return document
-    other_data = (other or {}).get("data") or {}
-    data = {
-        key: "***" if other is None or other_data.get(key, value) == value else f"*** ({mark})"
-        for key, value in (document.get("data") or {}).items()
-    }
-    return {**document, "data": data}
+    result = dict(document)
+    for field in document.keys() & {"data", "stringData"}:  # a chart's manifest may have stringData
+        other_data = (other or {}).get(field) or {}
+        result[field] = {
+            key: "***" if other_data.get(key, value) == value else f"*** ({mark})"
+            for key, value in (document[field] or {}).items()
+        }
+    return {"data": {}} | result
 
 
 def coloured(line: str) -> str:

@@ -86,3 +86,11 @@ def test_a_long_chain_of_causes_keeps_its_beginning_and_its_end() -> None:
     assert diff.chain_text(long, 3) == "9 a0 < 8 a1 < … < 4 a5"
     assert diff.chain_text(long, None).count("<") == 5
     assert diff.chain_text(pb.HistoryEntry(chain=links[:3]), 3) == "9 a0 < 8 a1 < 7 a2"
+
+
+def test_the_string_data_of_a_charts_secret_is_hidden() -> None:
+    old, new = (
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": password}}
+        for password in ("hunter1", "hunter2")
+    )
+    assert list(diff.unified(old, new))[-2:] == ["-  password: '*** (before)'", "+  password: '*** (after)'"]
