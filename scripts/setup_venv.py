@@ -157,7 +157,8 @@ def main(kind: str) -> None:
     os.chdir(ROOT)
     os.environ["PIP_DISABLE_PIP_VERSION_CHECK"] = "1"
     digest = fingerprint()
-    if is_usable() and STAMP.exists() and STAMP.read_text() in (f"{digest}-{kind}", f"{digest}-dev"):
+    has_dashboards = (ROOT / "monitoring/grafana/dashboards").is_dir()  # Git deletes them when it leaves version 0.3
+    if has_dashboards and is_usable() and STAMP.exists() and STAMP.read_text() in (f"{digest}-{kind}", f"{digest}-dev"):
         return
     for directory in (ROOT, VENV):
         if directory.exists() and not os.access(directory, os.W_OK):

@@ -1,0 +1,28 @@
+"""When `scripts/setup` builds the project again."""
+
+from unittest import mock
+
+from scripts import setup_venv
+
+
+def test_missing_dashboards_are_generated_again(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PIP_DISABLE_PIP_VERSION_CHECK", "1")
+    dashboards = tmp_path / "monitoring" / "grafana" / "dashboards"
+    with mock.patch.multiple(
+        setup_venv,
+        ROOT=tmp_path,
+        VENV=tmp_path,
+        STAMP=tmp_path / "stamp",
+        HALF_MADE=tmp_path / "half-made",
+        INPUTS=(),
+        is_usable=lambda: True,
+        site_packages=lambda: tmp_path,
+        compile_bytecode=lambda: None,
+        install=lambda _extras: dashboards.mkdir(parents=True),
+    ):
+        setup_venv.main("base")
+        setup_venv.main("base")  # a second installation would raise FileExistsError
+        dashboards.rmdir()
+        setup_venv.main("base")
+    assert dashboards.is_dir()
