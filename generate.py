@@ -23,3 +23,4 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
         runpy.run_path(str(root / "monitoring" / "grafana" / "dashboards.py"), run_name="__main__")
         if self.target_name == "wheel" and version == "standard":  # an editable installation imports it in place
             build_data["force_include"]["steersman_servers.py"] = "steersman_servers/__init__.py"
+            build_data["force_include"] |= sdk["moved_module_stubs"](root / "sdk")

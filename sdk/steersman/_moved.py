@@ -45,7 +45,7 @@ RENAMED = {
     "steersman.images.registry": {"Registry": "ClusterRegistry", "Held": "StoredImage", "SILENT_S": "READ_TIMEOUT_S"},
     "steersman.networkpolicies": {"Policy": "ParsedNetworkPolicy"},
 }
-_PACKAGES = {name.rpartition(".")[0] for name in MOVED}
+PACKAGES = {name.rpartition(".")[0] for name in MOVED}
 _ENTRY_PREFIX = f"{__file__}#"  # followed by a package's name
 
 
@@ -54,7 +54,7 @@ class _OldModule(ModuleType):
 
     def __setattr__(self, name: str, value: object) -> None:
         super().__setattr__(name, value)
-        if not name.startswith("_") and self.__name__ not in _PACKAGES:
+        if not name.startswith("_") and self.__name__ not in PACKAGES:
             setattr(import_module(MOVED[self.__name__]), name, value)
 
 
@@ -68,13 +68,13 @@ class _Finder:
 
     def iter_modules(self, prefix: str) -> list[tuple[str, bool]]:
         children = [name for name in MOVED if name.rpartition(".")[0] == self._package]
-        return [(prefix + name.rpartition(".")[2], name in _PACKAGES) for name in children]
+        return [(prefix + name.rpartition(".")[2], name in PACKAGES) for name in children]
 
     def find_spec(self, name: str, _target: ModuleType | None = None) -> ModuleSpec | None:
         if name not in MOVED:
             return None
         spec = ModuleSpec(name, self, origin=__file__)  # type: ignore[arg-type]  # importlib.abc is slow to import
-        spec.submodule_search_locations = [_ENTRY_PREFIX + name] if name in _PACKAGES else None
+        spec.submodule_search_locations = [_ENTRY_PREFIX + name] if name in PACKAGES else None
         return spec
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
@@ -82,7 +82,7 @@ class _Finder:
 
     def exec_module(self, module: ModuleType) -> None:
         name, names = module.__name__, vars(module)
-        if name in _PACKAGES:
+        if name in PACKAGES:
             return
         target, deprecation = import_module(MOVED[name]), import_module("steersman.deprecation")
         names.update({key: value for key, value in vars(target).items() if key not in names or key == "__doc__"})

@@ -148,3 +148,9 @@ def test_the_client_knows_the_commands_that_the_full_installation_adds() -> None
     points = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]
     for group in map(resolve_name, ("steersman_cli.main:steer", "steersman_cli.commands.admin.cluster:cluster")):
         assert set(group.server_commands) == set(points[group.extensions])
+
+
+def test_both_wheels_have_typing_stubs_for_the_moved_modules(wheels: dict[str, ZipFile]) -> None:
+    for wheel in wheels.values():
+        assert wheel.read("steersman/images/__init__.pyi") == b""
+        assert b"from steersman_common.images.reference import *" in wheel.read("steersman/images/reference.pyi")
