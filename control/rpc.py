@@ -1,8 +1,7 @@
-"""What all gRPC services of a member share: finding the caller, reporting errors, counting calls.
+"""Authentication, error handling and metrics for all gRPC services of a member.
 
-An `ApiError` becomes the status code with its Status in the details. Anything else that is raised is logged with its
-traceback here and returned as an internal error: nobody outside ever sees a traceback. A peer that goes away in the middle
-of a call is nothing to report.
+An `ApiError` becomes a gRPC status code, with the Status object in its details. Any other exception is logged and
+returned as an internal error, so clients never see a traceback. A peer that disconnects during a call is not an error.
 """
 
 from __future__ import annotations
@@ -35,7 +34,9 @@ NAME_LIMIT: Final = 300  # bytes, percent-encoded; an object name has up to 253
 TRAILER_LIMIT: Final = 4_000  # bytes
 
 
-_ended: WeakKeyDictionary[asyncio.Task[Any], ApiError] = WeakKeyDictionary()  # calls that this member has cancelled
+_cancelled_calls: WeakKeyDictionary[asyncio.Task[Any], ApiError] = (
+    WeakKeyDictionary()
+)  # calls that this member has cancelled
 
 
 class RevocationChecks(Protocol):
@@ -64,18 +65,21 @@ class CallerResolver:
         revocations: RevocationChecks | None = None,
         unauthenticated: Callable[[Any, ApiError], None] | None = None,
     ) -> None:
-        self._unauthenticated = unauthenticated  # told of each call whose credentials are refused
+        self._unauthenticated = unauthenticated  # called for each call whose credentials are refused
         self._revocations = revocations
         self._subjects = subjects or SubjectCache()
         self._of_token = of_token
         self._acting = acting
 
     def caller(self, context: Any) -> Caller:
-        """The peer, or the user that it forwards for. Raises ApiError for a false claim or a revoked certificate."""
+        """Return the peer, or the user that it forwards for.
+
+        Raises ApiError if the forwarded identity is not accepted, or the certificate is revoked.
+        """
         caller = self._of_certificate(context)
         if self._revocations is not None and not caller.via:
             self._revocations.check(caller)
-            _hold(self._revocations, caller)
+            _cancel_on_revocation(self._revocations, caller)
         return caller
 
     def _of_certificate(self, context: Any) -> Caller:
@@ -95,20 +99,22 @@ class CallerResolver:
         auth = context.auth_context()
         direct = bool(auth and auth.get("x509_pem_cert"))
         try:
-            caller = await (self._holder(context, metadata) if direct else self._bridged_holder(context, metadata))
+            caller = await (
+                self._direct_caller(context, metadata) if direct else self._bridged_caller(context, metadata)
+            )
             if self._revocations is not None and not caller.via:  # the forwarding member has checked
                 await self._revocations.admit(caller)
-                _hold(self._revocations, caller)
+                _cancel_on_revocation(self._revocations, caller)
         except ApiError as error:
             if self._unauthenticated is not None and error.reason == "Unauthorized":
                 self._unauthenticated(context, error)
             raise
         return caller if self._acting is None else self._acting(caller, metadata)
 
-    async def _holder(self, context: Any, metadata: Metadata) -> Caller:
+    async def _direct_caller(self, context: Any, metadata: Metadata) -> Caller:
         return await self._token_holder(metadata) or self._of_certificate(context)
 
-    async def _bridged_holder(self, context: Any, metadata: Metadata) -> Caller:
+    async def _bridged_caller(self, context: Any, metadata: Metadata) -> Caller:
         client = bridged.client_of(context)
         caller: Caller | None = self._subjects.caller(client.certificate) if client and client.certificate else None
         if caller is None or caller.is_anonymous:
@@ -129,30 +135,30 @@ class CallerResolver:
         return None
 
 
-def _hold(revocations: RevocationChecks, caller: Caller) -> None:
+def _cancel_on_revocation(revocations: RevocationChecks, caller: Caller) -> None:
     """End the current call if its credential is revoked. gRPC runs each call in its own task."""
     task = asyncio.current_task()
     assert task is not None
-    revocations.hold(task, caller, partial(_end, task))
+    revocations.hold(task, caller, partial(_cancel_call, task))
     task.add_done_callback(revocations.release)
 
 
-def _end(task: asyncio.Task[Any], problem: ApiError) -> None:
-    _ended[task] = problem
+def _cancel_call(task: asyncio.Task[Any], problem: ApiError) -> None:
+    _cancelled_calls[task] = problem
     task.cancel()
 
 
 def cancellation_error() -> ApiError | None:
     """If this member cancelled the current call, uncancel its task and return the error for the client."""
     task = asyncio.current_task()
-    if task is None or task not in _ended:
+    if task is None or task not in _cancelled_calls:
         return None
     task.uncancel()
-    return _ended.pop(task)
+    return _cancelled_calls.pop(task)
 
 
 async def refuse(context: Any, error: ApiError, leader: str = "") -> NoReturn:
-    """End a call with an error; `leader` is where to go instead."""
+    """End a call with an error. `leader` is the address at which the client should retry."""
     error = shortened(error)
     trailer: list[tuple[str, str | bytes]] = [(DETAILS_KEY, error.trailer())]
     if leader:
@@ -181,7 +187,7 @@ def shortened(error: ApiError) -> ApiError:
 
 
 def _truncate(text: str, limit: int) -> str:
-    """As much of a string as fits in `limit` bytes when it is percent-encoded, with a mark that there was more."""
+    """Truncate a string to `limit` percent-encoded bytes, and mark the cut with an ellipsis."""
     left = limit
     for index, character in enumerate(text):
         left -= 1 if " " <= character <= "~" and character != "%" else 3 * len(character.encode(errors="replace"))
@@ -249,9 +255,9 @@ async def stream(verb: str, context: Any, leader: Callable[[], str] = str) -> As
 class StreamWriter:
     """Writes the messages of a call from a task that may be cancelled.
 
-    gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So a
-    cancelled `write` goes on in the background, and the code that ends the call waits for it with `drained`. It ends
-    when the peer takes the message or is gone, which keepalive notices.
+    If a call ends while a message is being sent, gRPC loses its status and the peer waits forever. So a cancelled
+    `write` continues in the background, and the caller must await `drained` before it ends the call. The write finishes
+    when the peer reads the message, or when keepalive detects that the peer is gone.
     """
 
     def __init__(self, context: Any) -> None:

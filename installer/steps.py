@@ -75,16 +75,19 @@ def _activate(host: Host, request: Request) -> None:
     release.remove_unused(host)
 
 
-def _given(lines: list[str]) -> Flags:
+def _inventory_flags(lines: list[str]) -> Flags:
     flags = Flags.from_lines(lines)
     check_not_reserved(flags.names)
     return flags
 
 
 def configure_member(host: Host, request: Request) -> None:
-    """Write the member's files. Start it unless it must join first, because no member is ready without a majority."""
+    """Write the member's files, and start the member unless it must join the cluster first.
+
+    This step does not wait for readiness, because no member is ready until a majority has started.
+    """
     flags = member.own_flags(host.layout, request.name, request.address, **request.ports)
-    flags += _given(request.control_flags)
+    flags += _inventory_flags(request.control_flags)
     if not host.dry_run:
         preflight.check_member_flags(flags)
     others = [server for server in request.servers if server != member.grpc_address(flags)]
@@ -106,7 +109,7 @@ def apply_member(host: Host, request: Request) -> None:
     if request.new_key and host.change("replace the member's key", restart=[MEMBER]):
         pki = files.PkiFolder(host.layout.pki)
         files.replace_member(pki, request.name, server_names(pki.read(pki.certificate)), SystemClock())
-    member.join(host, _installed(host, MEMBER), request.servers, request.timeout_s)
+    member.join(host, _installed_flags(host, MEMBER), request.servers, request.timeout_s)
 
 
 def configure_agent(host: Host, request: Request) -> dict[str, bool]:
@@ -114,7 +117,7 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
     flags = agent.own_flags(
         host.layout, request.name, request.address, request.servers, request.ca_hash, request.pods_cgroup
     )
-    flags += _given(request.node_flags)
+    flags += _inventory_flags(request.node_flags)
     if not request.token and agent.needs_token(host, request.name):
         host.changes.append("join the cluster")
         return {"needs_token": True}
@@ -132,7 +135,7 @@ def configure_agent(host: Host, request: Request) -> dict[str, bool]:
 
 def apply_agent(host: Host, request: Request) -> None:
     """Restart the agent if necessary, and wait until the node is Ready. With a token, the node gets a new key."""
-    flags = _installed(host, AGENT)
+    flags = _installed_flags(host, AGENT)
     if request.new_key:
         agent.configure(host, flags, request.token, request.pods_cgroup)
         host.remove(host.layout.agent_data / "identity.json")
@@ -142,7 +145,7 @@ def apply_agent(host: Host, request: Request) -> None:
             agent.label_control_host(host, client, request.name)
 
 
-def _installed(host: Host, unit: str) -> Flags:
+def _installed_flags(host: Host, unit: str) -> Flags:
     flags = units.installed_flags(host.layout, unit)
     if flags is None:
         raise InstallError(f"the unit {unit} is not installed: run site.yml first")

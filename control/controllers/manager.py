@@ -3,9 +3,8 @@
     manager = ControllerManager(client, clock, entropy, options=[nodelifecycle.Options(heartbeats)])
     await manager.run()        # until cancelled, when leadership ends
 
-A member that does not lead runs none of this and keeps none of these caches. Caches are synced before the first
-decision. When a part ends with an error, all of them end and `run` raises it: a control plane that decides with half
-its parts would be worse than one that starts over.
+Followers run no controllers and keep none of these caches. The caches are synced before the first decision. If any
+task fails, all tasks stop and `run` raises the error, because restarting is safer than running only some controllers.
 """
 
 from __future__ import annotations
@@ -77,26 +76,23 @@ CONTROLLERS: Final = (
 
 
 def load() -> None:
-    """Import every controller. A member does so when it starts: it may lead for the first time after an upgrade
-    replaced its files.
-    """
-    for place in CONTROLLERS:
-        resolve_name(f"{__package__}.{place}")
+    """Import every controller at the member's start, because an upgrade may replace the files before it leads."""
+    for reference in CONTROLLERS:
+        resolve_name(f"{__package__}.{reference}")
 
 
 class ControllerManager:
     """The controllers and the scheduler of a leading member.
 
-    Make a new one for each term of leadership: the time since it was made is how long nodes have had to send a
-    heartbeat.
+    Create a new manager for each leadership term, because the nodes' heartbeat timeouts count from its creation.
 
     Args:
-        client: over the member's own handlers, or any other transport.
-        options: of the controllers that have any, each of the type that its class names. One whose options are missing is off.
-        profiles: the schedulers that pods may name.
-        kinds_changed: the event of the next change of the kinds that are served; None: they do not change.
-        without: names of controllers that do not run.
-        extender: external rules about where pods go.
+        client: calls the member's own handlers, or uses any other transport.
+        options: an instance of each controller's `options` class. A controller whose options are missing is disabled.
+        profiles: the scheduler profiles that pods may select.
+        kinds_changed: returns an event that is set when the served kinds next change. None if they never change.
+        without: the names of controllers to disable.
+        extender: external scheduling rules.
     """
 
     def __init__(
@@ -113,7 +109,7 @@ class ControllerManager:
     ) -> None:
         self._client = client
         self._clock = clock
-        self._options: Mapping[type, object] = {type(one): one for one in options}
+        self._options: Mapping[type, object] = {type(settings): settings for settings in options}
         self._profiles = profiles
         self._kinds_changed = kinds_changed
         self._without = without
@@ -143,7 +139,7 @@ class ControllerManager:
             log.info("started the controllers and the scheduler")
 
     async def prepare(self, group: asyncio.TaskGroup) -> None:
-        """Make everything and fill the caches; the simulator then runs the rounds itself."""
+        """Create the controllers and the scheduler, and sync the caches. The simulator calls this instead of `run`."""
         await self.informers.discover()
         context = ControllerContext(self._client, self._clock, self.informers)
         controllers = list(self._controllers(context))
@@ -178,8 +174,8 @@ class ControllerManager:
         await self.informers.start(group)  # last: subscribers get the existing objects page by page, not all at once
 
     def _controllers(self, context: ControllerContext) -> Iterator[Controller[Any, Any]]:
-        for place in CONTROLLERS:
-            controller = resolve_name(f"{__package__}.{place}")
+        for reference in CONTROLLERS:
+            controller = resolve_name(f"{__package__}.{reference}")
             if controller.name in self._without:
                 continue
             if controller.options is None:

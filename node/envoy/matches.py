@@ -47,7 +47,7 @@ def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_
 
 
 def with_merged_slashes(pattern: str) -> str:
-    """Return an expression in which each slash also matches several, and encoded ones."""
+    """Return a regular expression in which each slash also matches repeated and percent-encoded slashes."""
     return "".join(SLASHES if token in ("/", r"\/") else token for token in tokens(pattern))
 
 
@@ -57,7 +57,10 @@ def _regex(path: PathMatch) -> str:
 
 
 def _literal(path: str) -> str:
-    """Clients may percent-encode any character. Envoy has decoded only the unreserved ones."""
+    """Return a regular expression for a literal path, in which characters may be percent-encoded.
+
+    Envoy has already decoded the unreserved characters.
+    """
     return "".join(
         re.escape(character)
         if UNRESERVED.fullmatch(character)

@@ -1,4 +1,4 @@
-"""Configures `routescript.lua`, which does what Envoy's routes cannot. Routes that need none of it do not run it."""
+"""Configures `routescript.lua`, which handles the authentication, redirects and rewrites that Envoy's routes lack."""
 
 from __future__ import annotations
 
@@ -16,20 +16,23 @@ from node.envoy.clusters import PASSWORDS, cluster_name
 from node.envoy.resources import packed, struct
 from steersman.types.proxy import Route
 
-NAME: Final = "authentication"  # the routes that an earlier agent has sent use this name
+NAME: Final = "authentication"  # do not change: routes from older agents refer to this name
 
 
 def filter_config() -> Packed:
-    """A changed header must not select another route, whose filters have not run."""
+    """Return the Lua filter's configuration.
+
+    The route cache is kept, because a changed header must not select another route whose filters have not run.
+    """
     script = core_pb2.DataSource(inline_string=files.files("node.envoy").joinpath("routescript.lua").read_text())
     return packed(lua_pb2.Lua(source_codes={NAME: script}, clear_route_cache=BoolValue(value=False)))
 
 
 def for_route(route: Route) -> Packed | None:
-    """The script's tasks for a route's requests; None: it has none."""
+    """Return the script's settings for a route, or None if the route does not need the script."""
     redirect, rewrite = route.redirect, route.rewrite
     tasks: dict[str, object] = {}
-    if questions := list(_questions(route)):
+    if questions := list(_auth_requests(route)):
         tasks["questions"] = questions
     if redirect is not None and redirect.location:
         tasks |= {"location": redirect.location, "status": str(redirect.code)}
@@ -43,15 +46,16 @@ def for_route(route: Route) -> Packed | None:
 
 
 def adds_query(route: Route) -> str:
-    """The target of a route's substitution if it has a query of its own, or else ""."""
+    """Return the target path of a route's regex redirect or rewrite if it contains a query string, or else ""."""
     change = route.redirect or route.rewrite
     return change.path if change is not None and change.pattern and "?" in change.path else ""
 
 
 def with_moved_query(pattern: str, target: str) -> tuple[str, str]:
-    r"""A substitution for a path before which the script has put the request's query: "&a=1 /path".
+    r"""Adapt a regex substitution to a path that the script has prefixed with the request's query: "&a=1 /path".
 
-    Envoy would append the request's query with a second question mark. As the first group, it can follow the target's.
+    Envoy would append the request's query with a second question mark. Instead, the new first group captures that
+    query, and the substitution appends it to the target's query.
 
     >>> with_moved_query("^/(.*)$", r"/index.php?page=\1")
     ('^(\\S*) /(.*)$', '/index.php?page=\\2\\1')
@@ -60,13 +64,13 @@ def with_moved_query(pattern: str, target: str) -> tuple[str, str]:
     return rf"^(\S*) {pattern.removeprefix('^')}", shifted.removesuffix("?") + r"\1"
 
 
-def _questions(route: Route) -> Iterator[dict[str, object]]:
-    """The servers that must admit a request."""
+def _auth_requests(route: Route) -> Iterator[dict[str, object]]:
+    """Yield the authentication subrequests that must succeed before a request is forwarded."""
     if route.basic_auth is not None:
         path = basicauth.question(route.basic_auth)
-        yield _question(PASSWORDS, "agent", path) | {"passwords": True}
+        yield _auth_request(PASSWORDS, "agent", path) | {"passwords": True}
     if (auth := route.external_auth) is not None:
-        yield _question(cluster_name(auth.backend), auth.host, auth.path) | {
+        yield _auth_request(cluster_name(auth.backend), auth.host, auth.path) | {
             "method": auth.method,
             "signin": auth.signin,
             "parameter": auth.signin_parameter,
@@ -77,5 +81,5 @@ def _questions(route: Route) -> Iterator[dict[str, object]]:
         }
 
 
-def _question(cluster: str, host: str, path: str) -> dict[str, object]:
+def _auth_request(cluster: str, host: str, path: str) -> dict[str, object]:
     return {"cluster": cluster, "host": host, "path": path, "method": "GET", "signin": "", "forward": []}

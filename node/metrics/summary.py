@@ -1,7 +1,6 @@
 """/stats/summary: the kubelet's Summary API (k8s.io/kubelet/pkg/apis/stats/v1alpha1). Pure.
 
-`usageNanoCores` needs two readings: `Rates` keeps the one before for each cgroup and returns the mean between
-them.
+`usageNanoCores` is the mean CPU usage between two readings, so `Rates` keeps each cgroup's previous reading.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from node.metrics.host import Filesystem, Interface
 from node.metrics.usage import ContainerReading, NodeReading, PodReading, Readings
 from steersman.clock import rfc3339
 
-MIN_RATE_INTERVAL_S: Final = 1.0  # between readings that a rate is made of
+MIN_RATE_INTERVAL_S: Final = 1.0  # a reading that comes sooner reuses the previous rate
 
 Document = dict[str, Any]
 
@@ -24,18 +23,19 @@ class Rates:
     """CPU rates between readings."""
 
     def __init__(self) -> None:
-        self._before: dict[str, tuple[dt.datetime, int, int]] = {}  # by path: at, counter, the last rate
+        # By cgroup path: the reading's time, its CPU nanoseconds, and the last rate (-1 if there is none).
+        self._before: dict[str, tuple[dt.datetime, int, int]] = {}
 
     def of(self, path: str, at: dt.datetime, cgroup: Cgroup) -> int | None:
         """Return the nanocores used since the previous reading, or None if there is no rate yet."""
-        before = self._before.get(path)
-        if before is None or cgroup.cpu_ns < before[1]:
+        previous = self._before.get(path)
+        if previous is None or cgroup.cpu_ns < previous[1]:
             self._before[path] = at, cgroup.cpu_ns, -1
             return None
-        span = (at - before[0]).total_seconds()
-        if span < MIN_RATE_INTERVAL_S:
-            return before[2] if before[2] >= 0 else None
-        rate = int((cgroup.cpu_ns - before[1]) / span)
+        elapsed_s = (at - previous[0]).total_seconds()
+        if elapsed_s < MIN_RATE_INTERVAL_S:
+            return previous[2] if previous[2] >= 0 else None
+        rate = int((cgroup.cpu_ns - previous[1]) / elapsed_s)
         self._before[path] = at, cgroup.cpu_ns, rate
         return rate
 

@@ -126,7 +126,7 @@ class VolumeRestorer:
         if not moves:
             await self._send(saved, document, node)
             return node.name
-        async with placement.held(self.client, volume, node.name):
+        async with placement.mounts_blocked(self.client, volume, node.name):
             try:
                 is_own_copy = await self._has_own_copy(volume, node.name)
                 layout = await self._send(saved, document, node, is_own_copy=is_own_copy, moves=True)

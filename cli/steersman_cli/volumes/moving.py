@@ -44,7 +44,7 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
     """Move a volume that no pod uses. Raises ApiError, VolumeError."""
     check_movable(volume)
     origin = f"{volume.node}/{volume.document['metadata']['uid']}"
-    async with placement.held(client, volume, target.name):
+    async with placement.mounts_blocked(client, volume, target.name):
         try:
             layout = await _copy(client, volume, target.name, progress)
         except transfer.NoDataError:

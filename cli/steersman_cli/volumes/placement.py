@@ -44,8 +44,8 @@ def ready_node(nodes: Mapping[str, Node], name: str) -> Node:
     return nodes[name]
 
 
-async def _users(client: AsyncClient, volume: Volume) -> list[Pod]:
-    """The pods on nodes that name the volume's claim."""
+async def _pods_using(client: AsyncClient, volume: Volume) -> list[Pod]:
+    """Return the scheduled, unfinished pods that use the volume's claim."""
     namespace, _, claim = volume.claim.partition("/")
     pods = (await client.list(Pod, namespace)).items if claim else ()
     return [pod for pod in pods if claim in claim_names(pod) and pod.spec.node_name and not pod.finished]
@@ -53,7 +53,7 @@ async def _users(client: AsyncClient, volume: Volume) -> list[Pod]:
 
 async def check_unused(client: AsyncClient, volume: Volume) -> None:
     """Raises VolumeError if a pod uses the volume."""
-    if pods := await _users(client, volume):
+    if pods := await _pods_using(client, volume):
         raise VolumeError(
             f"the pod {pods[0].key} uses the claim {volume.claim}. Stop the pod first: scale its workload to 0, or run "
             f"`steer drain {pods[0].spec.node_name} --ignore-daemonsets`"
@@ -61,8 +61,8 @@ async def check_unused(client: AsyncClient, volume: Volume) -> None:
 
 
 @asynccontextmanager
-async def held(client: AsyncClient, volume: Volume, target: str) -> AsyncIterator[None]:
-    """Keep new pods from mounting a volume. The block is to end with `rehome`."""
+async def mounts_blocked(client: AsyncClient, volume: Volume, target: str) -> AsyncIterator[None]:
+    """Keep new pods from mounting a volume. The caller must call `rehome` at the end of the block."""
 
     async def annotate(value: str | None) -> None:
         metadata = {"uid": volume.document["metadata"]["uid"], "annotations": {local.MOVING_TO: value}}
@@ -94,7 +94,10 @@ async def reread(client: AsyncClient, volume: Volume) -> Document:
 async def rehome(
     client: AsyncClient, volume: Volume, node: Node, layout: str, progress: Progress, moved_from: str = ""
 ) -> None:
-    """Point a held volume to the node that now has its data. Pods that wait for it on the old node are rescheduled."""
+    """Point a volume to the node that now has its data, and reschedule the pods that wait on the old node.
+
+    Call this inside `mounts_blocked`.
+    """
     document = await reread(client, volume)
     if document["metadata"]["annotations"].get(local.MOVING_TO) != node.name:
         raise VolumeError(f"the move of {volume.name} was cancelled; the copy on {node.name} is orphaned")
@@ -109,7 +112,7 @@ async def rehome(
 
 async def reschedule_pods(client: AsyncClient, volume: Volume, node: str, progress: Progress) -> None:
     """Delete the pods that wait for a volume anywhere but on its new node, if a controller will replace them."""
-    for pod in await _users(client, volume):
+    for pod in await _pods_using(client, volume):
         if pod.spec.node_name == node:
             continue
         if any(owner.controller for owner in pod.metadata.owner_references):

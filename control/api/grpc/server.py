@@ -1,9 +1,9 @@
 """The member's gRPC ports, with mutual TLS.
 
-There are two ports, because a gRPC server in Python either demands a client certificate on a port or does not look at
-any: the main one demands a certificate of the cluster's CA; the bootstrap one serves `NodeBootstrap` only, to hosts
-that have a join token and no certificate yet. Garbage, foreign and expired certificates end in the TLS handshake,
-before any code here. Users who have a token instead of a certificate call through the REST port (`BridgedServer`).
+There are two ports, because Python's gRPC server cannot make client certificates optional. The main port requires a
+certificate from the cluster's CA, and the TLS handshake rejects invalid, foreign and expired certificates. The
+bootstrap port serves only `NodeBootstrap`, for hosts that have a join token but no certificate yet. Users who have a
+token instead of a certificate call through the REST port (`BridgedServer`).
 
 The server's certificate is read again when its file changes, at the next handshake, so renewal needs no restart.
 """
@@ -31,11 +31,11 @@ MIB: Final = 1 << 20
 OPTIONS: Final = (
     # Requests: larger than an object may be, so that an oversized one gets a clear error that states its size.
     ("grpc.max_receive_message_length", 16 * MIB),
-    ("grpc.max_send_message_length", 64 * MIB),  # a list of 10,000 objects: what clients accept
+    ("grpc.max_send_message_length", 64 * MIB),  # fits a list of 10,000 objects; clients have this limit too
     ("grpc.so_reuseport", 0),  # a port in use is an error, not a second server on it
     ("grpc.http2.min_ping_interval_without_data_ms", 1_000),  # clients check idle watches with pings
     ("grpc.http2.max_ping_strikes", 0),
-    ("grpc.keepalive_time_ms", 12_000),  # and the server notices clients that are gone; longer than a heartbeat of 10 s
+    ("grpc.keepalive_time_ms", 12_000),  # detects dead clients; longer than the heartbeat interval of 10 s
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.max_connection_idle_ms", 30 * 60_000),
     # A fixed flow control window. gRPC would buffer 4 MiB or more for every stream whose client has stopped reading.
@@ -112,7 +112,7 @@ class GrpcServer:
                 await self.health.set(name, state)
 
     async def stop(self, grace_s: float) -> None:
-        """Refuse new calls, let those under way end within `grace_s`, then cut them off."""
+        """Refuse new calls, wait up to `grace_s` for running calls, and then cancel them."""
         await self._server.stop(grace_s)
 
 

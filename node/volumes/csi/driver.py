@@ -1,4 +1,4 @@
-"""A CSI driver on this node: its calls, each with a deadline of its own. They block: call them in threads."""
+"""Clients for this node's CSI drivers. Every call has a timeout and blocks, so run it in a thread."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import csi_pb2_grpc
 
-CALL_S: Final = 120.0  # the kubelet's: a driver may have to format a disk
-STATS_S: Final = 10.0
+OPERATION_TIMEOUT_S: Final = 120.0  # as in the kubelet: a driver may have to format a disk
+QUERY_TIMEOUT_S: Final = 10.0
 Capability = csi.NodeServiceCapability.RPC
 
 # After these errors the operation may still be in progress (see the CSI specification), so it needs cleanup.
@@ -54,7 +54,7 @@ class Driver:
         node_id: the driver's ID for this node, to which volumes are attached.
         topology: the node's topology segments, as the driver reports them.
         max_volumes: how many volumes it can attach here; 0 means no reported limit.
-        patience_s: how long a call may take.
+        timeout_s: the default timeout of a call.
     """
 
     name: str
@@ -63,14 +63,14 @@ class Driver:
     topology: Mapping[str, str] = field(default_factory=dict)
     max_volumes: int = 0
     capabilities: frozenset[int] = frozenset()
-    patience_s: float = CALL_S
+    timeout_s: float = OPERATION_TIMEOUT_S
 
     def can(self, capability: int) -> bool:
         return capability in self.capabilities
 
     def call(self, method: str, request: Any, timeout: float = 0.0) -> Any:
         """Call a method of the driver's Node service. Raises DriverError."""
-        return call(self.endpoint, csi_pb2_grpc.NodeStub, method, request, timeout or self.patience_s)
+        return call(self.endpoint, csi_pb2_grpc.NodeStub, method, request, timeout or self.timeout_s)
 
 
 def call(endpoint: Path, stub: Any, method: str, request: Any, timeout: float) -> Any:
@@ -85,15 +85,15 @@ def call(endpoint: Path, stub: Any, method: str, request: Any, timeout: float) -
 def query_driver(name: str, endpoint: Path) -> Driver:
     """Ask a driver for its identity and capabilities, in the specified order. Raises DriverError, ConfigError."""
     identity, node = csi_pb2_grpc.IdentityStub, csi_pb2_grpc.NodeStub
-    info = call(endpoint, identity, "GetPluginInfo", csi.GetPluginInfoRequest(), STATS_S)
+    info = call(endpoint, identity, "GetPluginInfo", csi.GetPluginInfoRequest(), QUERY_TIMEOUT_S)
     if info.name != name:
         raise ConfigError(f'the CSI driver at {endpoint} reports the name "{info.name}", but registered as "{name}"')
-    call(endpoint, identity, "GetPluginCapabilities", csi.GetPluginCapabilitiesRequest(), STATS_S)
-    probe = call(endpoint, identity, "Probe", csi.ProbeRequest(), STATS_S)
+    call(endpoint, identity, "GetPluginCapabilities", csi.GetPluginCapabilitiesRequest(), QUERY_TIMEOUT_S)
+    probe = call(endpoint, identity, "Probe", csi.ProbeRequest(), QUERY_TIMEOUT_S)
     if probe.HasField("ready") and not probe.ready.value:
         raise ConfigError(f'CSI driver "{name}" is not ready yet')
-    response = call(endpoint, node, "NodeGetCapabilities", csi.NodeGetCapabilitiesRequest(), STATS_S)
-    node_info = call(endpoint, node, "NodeGetInfo", csi.NodeGetInfoRequest(), CALL_S)
+    response = call(endpoint, node, "NodeGetCapabilities", csi.NodeGetCapabilitiesRequest(), QUERY_TIMEOUT_S)
+    node_info = call(endpoint, node, "NodeGetInfo", csi.NodeGetInfoRequest(), OPERATION_TIMEOUT_S)
     if not node_info.node_id:
         raise ConfigError(f'CSI driver "{name}" returned an empty node_id from NodeGetInfo')
     return Driver(
@@ -108,7 +108,7 @@ def query_driver(name: str, endpoint: Path) -> Driver:
 
 def with_current_limit(driver: Driver) -> Driver:
     """Return the driver with a refreshed attach limit. Raises DriverError."""
-    node_info = driver.call("NodeGetInfo", csi.NodeGetInfoRequest(), STATS_S)
+    node_info = driver.call("NodeGetInfo", csi.NodeGetInfoRequest(), QUERY_TIMEOUT_S)
     return replace(driver, max_volumes=max(0, node_info.max_volumes_per_node))
 
 

@@ -23,7 +23,7 @@ from node.host import mounts
 from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import request
-from node.volumes.csi.driver import STATS_S, Capability, Driver, DriverError, Drivers
+from node.volumes.csi.driver import QUERY_TIMEOUT_S, Capability, Driver, DriverError, Drivers
 from node.volumes.csi.records import Records, Target, VolumeRecord
 from node.volumes.csi.request import PublishRequest
 from node.volumes.ownership import give_to_pod
@@ -249,7 +249,7 @@ class CSIPlugin(VolumePlugin):
         call = csi.NodeGetVolumeStatsRequest(
             volume_id=publish.handle, volume_path=str(place), staging_target_path=record.staging
         )
-        stats = driver.call("NodeGetVolumeStats", call, STATS_S)
+        stats = driver.call("NodeGetVolumeStats", call, QUERY_TIMEOUT_S)
         by_unit = {usage.unit: usage for usage in stats.usage}
         size, inodes = (
             by_unit.get(unit, csi.VolumeUsage()) for unit in (csi.VolumeUsage.BYTES, csi.VolumeUsage.INODES)

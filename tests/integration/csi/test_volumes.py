@@ -49,9 +49,9 @@ class Node:
         )
         self.restart()
 
-    def restart(self, patience_s: float = PATIENCE_S, boot: str = "one") -> None:
+    def restart(self, timeout_s: float = PATIENCE_S, boot: str = "one") -> None:
         """Another agent takes over what this one wrote down."""
-        self.drivers.add("socket", replace(query_driver(NAME, self.root / "csi.sock"), patience_s=patience_s))
+        self.drivers.add("socket", replace(query_driver(NAME, self.root / "csi.sock"), timeout_s=timeout_s))
         self.records = Records(self.root / "records", boot)
         around = AgentAccess(
             "node-1", lambda _pod, who, _s: (f"for {who}", "2026"), grown=lambda _c, size: self.grown.append(size)
@@ -204,13 +204,13 @@ def test_a_killed_agents_successor_goes_on_where_it_was(node: Any) -> None:
     one = node()
     one.claim()
     pod = user("pod")
-    one.restart(patience_s=0.3)
+    one.restart(timeout_s=0.3)
     for method in ("NodeStageVolume", "NodePublishVolume"):
         one.driver.trouble[method].append(Trouble(done=True))
         with pytest.raises(VolumeError, match="DeadlineExceeded"):
             one.volumes.set_up(pod, one.around)
         one.restart()
-        one.restart(patience_s=0.3)
+        one.restart(timeout_s=0.3)
     one.volumes.set_up(pod, one.around)
     assert one.driver.methods == ["NodeStage", "NodeStage", "NodePublish", "NodePublish"]
     one.restart()
