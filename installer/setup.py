@@ -47,7 +47,7 @@ class Options:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a host is to run. `member` and `agent` are all the flags of these servers, or None."""
+    """A host's desired setup. `member` and `agent` are each server's flags, or None if the host does not run it."""
 
     name: str
     address: str

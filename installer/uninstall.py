@@ -42,7 +42,7 @@ CONSEQUENCES: Final = {  # for the confirmation
 
 
 class Journal(msgspec.Struct, frozen=True):
-    """What a repeated uninstall cannot find out again, because the member is stopped and its keys may be deleted."""
+    """The state needed to resume an uninstall after the member has stopped and its keys may have been deleted."""
 
     name: str
     effect: Effect

@@ -115,7 +115,7 @@ def delete(namespace: str) -> None:
 
 
 def namespaces(name: str) -> list[str]:
-    """All namespaces of the lab `name`, including those that a crash left behind; none of a lab `name-more`."""
+    """Return a lab's network namespaces, including leftovers of a crash. The lab's name must match exactly."""
     pattern = re.compile(rf"st-{re.escape(name)}-(sw|registry|monitoring|storage|(control|node)-\d+)")
     return sorted(path.name for path in NETNS.iterdir() if pattern.fullmatch(path.name)) if NETNS.is_dir() else []
 

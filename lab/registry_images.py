@@ -179,7 +179,7 @@ def _unmarked_busybox() -> str:
 
 
 def in_thread(work: Callable[[], None]) -> Future[None]:
-    """Run `work` in a thread of its own: one that enters a namespace must not be reused afterwards."""
+    """Run `work` in a new thread, because a thread that has entered a namespace must not be reused."""
     done: Future[None] = Future()
 
     def run() -> None:

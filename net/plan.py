@@ -407,7 +407,7 @@ class _Claims:
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """What to do, in order: `remove`, then `add` (which also replaces or adjusts what has the same key)."""
+    """The changes to apply: first `remove`, then `add`. Adding replaces or adjusts an item with the same key."""
 
     remove: tuple[Item, ...]
     add: tuple[Item, ...]

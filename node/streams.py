@@ -190,7 +190,7 @@ class StreamServer:
         task.add_done_callback(lambda _: self._tasks.pop(command.stream_id, None))
 
     def end(self, stream_id: str) -> None:
-        """End a stream whose client is gone. One that is over already is ignored."""
+        """Cancel a stream whose client is gone, unless the stream has already ended."""
         task = self._tasks.get(stream_id)
         if task is not None:
             task.cancel()

@@ -63,7 +63,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, omit_defaults=True, rename="
     max_restarts: int = 0
 
     def restarts(self, exit_code: int, reason: str, restart_count: int) -> bool:
-        """Whether a container that ended is restarted. One that was lost with its host always is."""
+        """Return whether to restart an exited container. A container that was lost with its host always restarts."""
         if self.restart == "always" or reason == "ContainerStatusUnknown":
             return True
         return self.restart == "on-failure" and exit_code != 0 and not 0 < self.max_restarts <= restart_count

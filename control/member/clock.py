@@ -65,7 +65,7 @@ class SteadyClock:
         return dt.datetime.fromtimestamp(self._offset + uptime, dt.UTC)
 
     def _check_for_jump(self) -> None:
-        """See whether the machine's clock has jumped, and follow it as far as it is to be trusted."""
+        """Detect a jump of the machine's clock, and decide whether to accept the new time."""
         offset, uptime = self._read_source()
         ahead = offset - self._offset
         if abs(ahead) <= STEP_S + DRIFT * (uptime - self._checked_at):

@@ -1,4 +1,4 @@
-"""Keeps the parts of a member running: one that fails is started again, and never takes the others with it."""
+"""Restarts a member's failed tasks, without affecting its other tasks."""
 
 from __future__ import annotations
 

@@ -67,7 +67,7 @@ def _removed(before: State, after: State) -> list[str]:
 
 
 def _stuck(before: State, after: State) -> list[str]:
-    """The objects that have begun to terminate, and those that a namespace among them waits for."""
+    """Return the newly terminating objects, and all terminating objects in newly terminating namespaces."""
     terminating = [key for key, kv in after.items() if _is_terminating(kv)]
     new = {key for key in terminating if key not in before or not _is_terminating(before[key])}
     return [key for key in terminating if key in new or NAMESPACES + key.split("/")[-2] in new]

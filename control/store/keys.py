@@ -28,7 +28,7 @@ class SortedKeys:
         return self._size
 
     def add(self, key: str) -> None:
-        """Insert a key; one that is there already changes nothing."""
+        """Insert a key unless it is present."""
         blocks, lasts = self._blocks, self._lasts
         if not blocks:
             blocks.append([key])
@@ -54,7 +54,7 @@ class SortedKeys:
             lasts.insert(block_index, block[-1])
 
     def discard(self, key: str) -> None:
-        """Remove a key; one that is not there changes nothing."""
+        """Remove a key if it is present."""
         blocks, lasts = self._blocks, self._lasts
         block_index = bisect_left(lasts, key)
         if block_index == len(lasts):

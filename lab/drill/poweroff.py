@@ -55,7 +55,7 @@ def _age_certificates(topology: Topology) -> dict[Host, bytes]:
 
 
 def _renewed_nodes(topology: Topology, keys: dict[Host, bytes]) -> int:
-    """How many nodes have a valid certificate for their old key. One that used its join token has a new key."""
+    """Count the nodes with a valid certificate for their old key. A node that used its join token has a new key."""
     identities = ((_identity_file(topology, node).load(), key) for node, key in keys.items())
     return sum(
         identity is not None and identity.key == key and credentials.life(identity.certificate)[1] > CLOCK.now()

@@ -85,7 +85,7 @@ class DnsProcess:
         return is_own_socket and (not lock.exists() or lock.stat().st_size > 0)
 
     async def _follow(self, agent: socket.socket) -> bool:
-        """Apply an agent's messages; return whether this process is to end, as opposed to just the agent."""
+        """Apply an agent's messages. Return True if this process must exit, or False if the agent only disconnected."""
         reader, writer = await asyncio.open_unix_connection(sock=agent)
         reporting = asyncio.create_task(_report_metrics(writer))
         try:

@@ -76,7 +76,7 @@ class Firewall:
         self._outdated.set()
 
     async def suspects(self, hook: str) -> list[Suspect]:
-        """The firewalls that can deny packets at a hook, those that do so by default first."""
+        """Return the firewalls that can deny packets at a hook. Firewalls that deny by default come first."""
         return await self._thread.run(self._suspects, hook)
 
     async def remove(self) -> None:

@@ -135,7 +135,9 @@ def _find_denials(table: Table, name: str, hook: str, positions: dict[str, int])
 
 
 def _effect(table: Table, rule: Rule, hook: str) -> Action:
-    """What a rule does to packets in general. A jump to a chain that only logs, or denies at once, counts as that."""
+    """Return a rule's action on general traffic. A jump to a chain that only logs, or denies at once, has that chain's
+    action.
+    """
     if rule.scope is Scope.SPECIFIC or (rule.scope is Scope.UNDERLAY and hook != "input"):
         return Action.OTHER
     if rule.action is Action.LEAVE and rule.scope is not Scope.ALL:

@@ -494,7 +494,7 @@ def _read_sysctl(path: str) -> str | None:
 
 
 def _write_sysctl(path: str, value: str, *, needed: bool) -> None:
-    """Write a setting; one that is not `needed` may not exist on this kernel."""
+    """Write a sysctl. Errors are ignored unless it is `needed`, because this kernel may lack it."""
     try:
         (SYSCTL_ROOT / path).write_text(value)
     except OSError:

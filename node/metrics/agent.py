@@ -10,7 +10,7 @@ START_BUCKETS = (0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60)
 
 
 class NodeMetrics:
-    """The agent's metrics, in a registry of their own; those of each container's probes in another."""
+    """The agent's metrics. The containers' probe metrics have a separate registry."""
 
     def __init__(self) -> None:
         self.of_containers = ProbeMetrics()

@@ -97,7 +97,7 @@ def port_number(container: Container, port: IntOrString) -> int:
 
 
 async def check(probe: Probe, target: Target) -> ProbeResult:
-    """Perform one probe within its time-out; one that could not be made is tried a few times."""
+    """Run a probe within its timeout. Retry a few times if its result is unknown."""
     for _ in range(TRIES):
         try:
             outcome = await _with_fallback(partial(_check, probe), probe, target)

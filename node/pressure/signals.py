@@ -65,7 +65,7 @@ class Signals:
             self.image_dir = data_dir
 
     def read(self) -> list[Reading]:
-        """All signals. One that cannot be measured is left out, so that it evicts nothing."""
+        """Read all eviction signals. A signal that cannot be measured is omitted, so that it evicts nothing."""
         return [*self._memory(), *self._disks(), *self._pids()]
 
     def disk_thresholds(self, device: int) -> tuple[int, int]:

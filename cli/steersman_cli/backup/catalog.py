@@ -141,7 +141,7 @@ class Backup:
         return msgspec.json.decode(self.files[OBJECTS])
 
     def read(self, part: Part) -> Generator[bytes, None, None]:
-        """The bytes of an archive. Raises BackupError after the last of them if they are not those that were saved."""
+        """Yield an archive's bytes. Raises BackupError at the end if their checksum does not match."""
         digest = hashlib.sha256()
         with self.restic.download(self.snapshots.get(part.file, part.snapshot), part.file) as stream:
             while chunk := stream.read(CHUNK):

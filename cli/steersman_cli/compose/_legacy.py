@@ -115,7 +115,7 @@ def _mounts(template: Document, shared: Sequence[Document]) -> dict[str, Any]:
 
 
 async def paths_at_risk(client: AsyncClient, old: Service, conversion: Conversion, name: str) -> list[str]:
-    """Where the service's running containers hold data that their successors would start without."""
+    """Return the paths whose data would be lost if the service's running containers were replaced."""
     new = conversion.services[name][-1]
     paths = _binds.unsaved_paths(old.workload, new, conversion.shared)
     for pod in (container.pod for container in old.containers if container.state == "running"):

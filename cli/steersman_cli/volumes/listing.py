@@ -131,7 +131,7 @@ async def _visible_trash(client: AsyncClient) -> list[Volume]:
 
 
 async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> list[Document] | str:
-    """What a node finds on its disks, or why it does not tell."""
+    """Return the volumes on a node's disks, or an error message."""
     start = streams_pb2.PageStart(node=node, path="volumes", query=urlencode({"parent": parents}, doseq=True))
     stream, status, body = client.transport.duplex("Streams", "NodePage"), 0, b""
     try:

@@ -52,7 +52,7 @@ def parts_of(document: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def stored_tag(name: Reference) -> str:
-    """The tag under which the cluster keeps an image. One that has only a digest needs a tag too, or it is deleted."""
+    """Return an image's tag, or a tag derived from its digest, because the cluster deletes untagged images."""
     return name.tag or name.digest.replace(":", "-")[:128]
 
 

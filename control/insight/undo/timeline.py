@@ -170,7 +170,7 @@ def timeline_of(view: View, key: str) -> Timeline | None:
 
 
 def versions_of(view: View, writes: Iterable[Written]) -> Iterator[tuple[Timeline, Version]]:
-    """What some revisions did to each object."""
+    """Yield each object version that the writes produced, with the object's timeline."""
     timelines: dict[str, Timeline | None] = {}
     for write in writes:
         for key in write.keys:

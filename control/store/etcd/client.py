@@ -57,7 +57,7 @@ class EtcdError(StoreError):
 
 
 class EtcdUnsureError(EtcdError):
-    """No answer came, or one that leaves open whether the call was carried out."""
+    """The call's outcome is unknown: etcd did not respond, or its response was ambiguous."""
 
 
 class EtcdRefusedError(EtcdError):

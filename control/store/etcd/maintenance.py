@@ -139,7 +139,7 @@ class EtcdMaintenance:
         return sorted((_server(member, states) for member in listed), key=lambda server: (server.name, server.id))
 
     def _reencrypted(self, kv: mvcc_pb2.KeyValue, cipher: ValueCipher) -> Txn | None:
-        """The write that re-encrypts a value; None: nothing is to be done. Raises DecryptionError, LayoutError."""
+        """Return the write that re-encrypts a value, or None if none is needed. Raises DecryptionError, LayoutError."""
         _, value = decode_value(kv.value)
         name = self._layout.name(kv.key) or ""
         if not is_encrypted(value) or key_id(value) == cipher.primary:

@@ -299,7 +299,7 @@ class EtcdStore(Store):
     # Committing
 
     async def _execute_all(self, txns: Sequence[Txn]) -> list[TxnResult]:
-        """Carry out transactions at the same time, those that share a key in their order."""
+        """Execute transactions concurrently. Transactions that share a key run in order."""
         last: dict[str, asyncio.Task[TxnResult]] = {}
         tasks: list[asyncio.Task[TxnResult]] = []
 

@@ -34,7 +34,7 @@ class ImageVolumes:
         self._lock = asyncio.Lock()  # two containers of a pod may mount the same volume concurrently
 
     async def show(self, pod_uid: str, image: Image, place: Path) -> None:
-        """Mount an image's files at a directory; one that has been mounted there already stays. Raises RuntimeFailure."""
+        """Mount an image's files at a directory, unless it is already a mount point. Raises RuntimeFailure."""
         async with self._lock:
             if await asyncio.to_thread(place.is_mount):
                 return

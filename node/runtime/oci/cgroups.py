@@ -131,7 +131,7 @@ class Cgroups:
         self._set_limits(path, resources)
 
     def limit_pids(self, path: str, limit: int) -> None:
-        """Limit the processes and threads of a new cgroup. One that is in use keeps its limit. Raises OSError."""
+        """Limit the processes and threads of a new cgroup. A cgroup that is in use keeps its limit. Raises OSError."""
         if limit <= 0 or not self.has("pids") or int(self._file("pids", path, "pids.current") or 0):
             return
         cgroup = self._processes / path.lstrip("/")

@@ -87,7 +87,7 @@ def _open_private(path: str, flags: int) -> int:
 
 
 class LogFile:
-    """A file that is appended to and rotated. One that cannot be opened now (the disk is full) is tried again with each write."""
+    """A rotated log file. If it cannot be opened, for example on a full disk, each write tries again."""
 
     def __init__(self, path: Path, max_bytes: int = MAX_FILE_BYTES, max_files: int = MAX_FILES) -> None:
         self.path = path
@@ -172,7 +172,7 @@ class _Output:
 
 
 def _open_and_close_writer(fd: int) -> None:
-    """Open and close a FIFO as a writer: one that has had no writer since it was opened reports no hang-up."""
+    """Open and close a FIFO for writing, because its reader sees no hang-up until it has had a writer."""
     with contextlib.suppress(OSError):
         os.close(os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC))
 

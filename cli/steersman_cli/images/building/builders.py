@@ -172,7 +172,7 @@ class Builder:
         self._say(f"Warning: {file}, {text}")
 
     def _config_of(self, image: str, platform: Platform) -> dict[str, Any]:
-        """The settings of a base image. A build finds the image, so it is the one that the real build will use."""
+        """Return a base image's configuration. A trivial build resolves the image as the real build will."""
         name = parse(f"localhost/steersman-inspect:{SystemEntropy().token(12)}")
         with tempfile.TemporaryDirectory(prefix="steer-build-") as directory:
             Path(directory, "Dockerfile").write_text(f"FROM {image}\n", encoding="utf-8")

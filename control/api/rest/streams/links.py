@@ -43,7 +43,7 @@ def with_prefix(page: bytes, prefix: str) -> bytes:
 
 
 def with_prefix_encoded(page: bytes, encoding: str, prefix: str) -> bytes:
-    """Like `with_prefix`, for a page with a Content-Encoding; one that can't be decoded is left unchanged."""
+    """Apply `with_prefix` to a page with a Content-Encoding. A page that cannot be decoded is left unchanged."""
     if encoding in ("", "identity"):
         return with_prefix(page, prefix)
     if encoding != "gzip":
