@@ -44,7 +44,11 @@ class Record(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def recover(host: Host, confirm: Callable[[str], None], timeout_s: float) -> dict[str, Any]:
-    """Raises InstallError, RecoveryError and ApiError. `confirm` gets a question, and raises unless the user agrees."""
+    """Recover the control plane from this host's log, or join a cluster that was already recovered.
+
+    `confirm` is called with a question, and must raise unless the user agrees. Raises InstallError, RecoveryError and
+    ApiError.
+    """
     flags, data = _member_flags(host), host.layout.member_data
     recovery.finish_replacement(data)
     ensure_valid(PkiFolder(host.layout.pki), flags.get("--name"), SystemClock())
@@ -130,7 +134,10 @@ def _voters(status: pb.ClusterStatus) -> set[str]:
 
 
 def choose(own: pb.ClusterStatus, others: Sequence[Peer]) -> Peer | None:
-    """The recovered cluster's member to join, or None to recover from this log. Raises InstallError to do neither."""
+    """Return the recovered cluster's member to join, or None to recover from this host's log.
+
+    Raises InstallError if recovery is unnecessary, or unsafe on this host.
+    """
     for peer in others:
         # Only a recovery or a restore raises the revision that far. An empty cluster with the same keys must not win.
         if peer.status.cluster_id != own.cluster_id and peer.status.revision > own.revision + REVISION_GAP // 2:

@@ -6,8 +6,8 @@ import subprocess
 from collections.abc import Container
 
 
-def run(*command: str, ends: Container[int] = (0,)) -> str:
-    """Run a program without a time limit and return its output. `ends` are the exit codes that mean success.
+def run(*command: str, success_codes: Container[int] = (0,)) -> str:
+    """Run a program without a time limit and return its output.
 
     Raises:
         OSError: the program is not installed, or failed. The message includes its error output.
@@ -16,7 +16,7 @@ def run(*command: str, ends: Container[int] = (0,)) -> str:
         result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     except FileNotFoundError:
         raise FileNotFoundError(f"the program {command[0]} is not installed on this host") from None
-    if result.returncode not in ends:
+    if result.returncode not in success_codes:
         output = " ".join((result.stderr or result.stdout).split())
         raise OSError(f"{command[0]}: {output.removeprefix(f'{command[0]}: ') or f'exit code {result.returncode}'}")
     return result.stdout

@@ -234,7 +234,7 @@ def _check_and_grow(image: Path, size: int) -> None:
     required_bytes = _with_overhead(size, dense=superblock.dense)
     grows = superblock.size < required_bytes
     if grows or not superblock.clean:
-        run("e2fsck", "-p", *(["-f"] if grows else []), str(image), ends=(0, 1))
+        run("e2fsck", "-p", *(["-f"] if grows else []), str(image), success_codes=(0, 1))
     if grows:
         os.truncate(image, max(required_bytes, image.stat().st_size))
         run("resize2fs", str(image))

@@ -93,7 +93,7 @@ class LocalPlugin(VolumePlugin):
 def _file_system(device: Path, fs_type: str) -> str:
     """Return a device's file system; an empty device is formatted with the requested one. Raises ConfigError, OSError."""
     tags = ("--match-tag", "TYPE", "--match-tag", "PTTYPE")
-    output = run("blkid", "--probe", "--output", "export", *tags, str(device), ends=(0, 2))
+    output = run("blkid", "--probe", "--output", "export", *tags, str(device), success_codes=(0, 2))
     probed = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
     if "TYPE" not in probed:
         if probed.keys() - {"DEVNAME"}:

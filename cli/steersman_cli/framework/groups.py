@@ -90,9 +90,9 @@ class LazyGroup(click.Group):
 
 
 class ExtensibleGroup(LazyGroup):
-    """A group with commands of its own and those of an entry-point group.
+    """A group with built-in commands, and commands from an entry-point group.
 
-    `server_commands` names the commands that the full installation adds, so that the client alone can point to it.
+    `server_commands` need the full installation. In a client-only installation, they explain how to install it.
     """
 
     def __init__(self, *arguments: Any, extensions: str, server_commands: Collection[str] = (), **options: Any) -> None:

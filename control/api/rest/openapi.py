@@ -192,7 +192,7 @@ def build(
 
 
 def with_remote(index: bytes, remote: Mapping[str, Any]) -> bytes:
-    """Return the index of version 3 with entries of other servers, whose documents are fetched from them."""
+    """Add the entries of aggregated API servers to the OpenAPI v3 index. Those servers serve their own documents."""
     return msgspec.json.encode({"paths": {**remote, **msgspec.json.decode(index)["paths"]}}) if remote else index
 
 

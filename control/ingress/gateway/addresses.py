@@ -35,7 +35,7 @@ class Addressing:
         shared: the addresses of the Ingresses.
         nodes: all addresses of the nodes, at which the shared ports answer too.
         has_pool: whether LoadBalancer Services get addresses of their own.
-        proxy_ports: those that the previous translation assigned, by `OwnAddress.port_key`.
+        proxy_ports: the ports that the previous translation assigned, by `OwnAddress.port_key`.
         problems: why a Gateway's Service could not be written, by the Gateway's key.
     """
 
@@ -52,7 +52,7 @@ class OwnAddress:
 
     Attributes:
         listening: the transports and ports of its listeners.
-        proxy_ports: where the proxies listen for each of those, and for ACME challenges.
+        proxy_ports: the proxy port for each listener, and for ACME challenges.
     """
 
     gateway: Gateway
@@ -109,6 +109,9 @@ def is_managed(service: Service) -> bool:
 
 
 def free_proxy_port(key: str, taken: Collection[int]) -> int | None:
-    """The search starts at a hash of the key, so a port that was just released rarely goes to another Gateway."""
+    """Return an unused proxy port, or None.
+
+    The search starts at a hash of the key, so a port that was just released rarely goes to another Gateway.
+    """
     start = int(digest(key), 16) % len(PROXY_PORTS)
     return next((port for port in chain(PROXY_PORTS[start:], PROXY_PORTS[:start]) if port not in taken), None)
