@@ -162,7 +162,7 @@ confirm_upgrades() {
 install_selected() {
   [ -n "$additions$upgrades$unfinished" ] || return 0
   say "Adding these packages with $manager: $additions$unfinished"
-  confirm_upgrades || { refreshed=true; select_packages && install_selected; return; }  # perhaps without optional packages
+  confirm_upgrades || { select_packages && install_selected; return; }  # perhaps without optional packages
   # The package lists may have changed during the question, or while another apt process held the lock.
   local announced=$steps
   [ "$manager" != apt ] || apt_get check >/dev/null 2>&1 || true

@@ -150,6 +150,18 @@ def test_declining_an_upgrade_skips_only_the_optional_package(machine: Machine) 
     assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 1 installed"})
 
 
+def test_outdated_package_lists_are_refreshed_after_a_declined_upgrade(machine: Machine) -> None:
+    needs_upgrade(machine, "login")
+    withdrawn = machine.offer("runc")
+    sources = machine.root / "etc/apt/sources.list"
+    sources.write_text(sources.read_text().replace("file:", "copy:"))  # with file:, the lists are always current
+    machine.run("apt-get", "update")
+    withdrawn.unlink()
+    machine.offer("runc", "2")
+    result = machine.install("--ask", "runc", "--optional", "uidmap")
+    assert (result.returncode, machine.packages) == (0, {"login 1 installed", "runc 2 installed"}), result.stderr
+
+
 def test_a_plan_that_changes_during_the_question_is_checked_again(machine: Machine) -> None:
     needs_upgrade(machine, "login")
     machine.has("docker-ce")
