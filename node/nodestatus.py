@@ -13,6 +13,7 @@ from typing import Any
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
 from node.devices.registry import DeviceCount
+from node.metrics.host import parse_meminfo
 from node.pressure.settings import MEMORY, STORAGE, PressureSettings
 from node.registration import Registration
 from node.runtime.interface import Image
@@ -51,11 +52,6 @@ def _text(path: str) -> str:
         return ""
 
 
-def _meminfo() -> dict[str, int]:
-    pairs = (line.split(":", 1) for line in _text("/proc/meminfo").splitlines() if ":" in line)
-    return {name: int(value.split()[0]) << 10 for name, value in pairs}
-
-
 class Observer:
     """Reads the host, with the disk under the agent's data directory as the pods' disk."""
 
@@ -67,7 +63,7 @@ class Observer:
         machine = platform.machine()
         return HostFacts(
             cpus=len(os.sched_getaffinity(0)),
-            memory=_meminfo().get("MemTotal", 0),
+            memory=parse_meminfo(_text("/proc/meminfo")).get("MemTotal", 0),
             disk=shutil.disk_usage(self._data_dir).total,
             machine_id=_text("/etc/machine-id"),
             system_uuid=_text("/sys/class/dmi/id/product_uuid") or _text("/etc/machine-id"),  # as a kubelet does

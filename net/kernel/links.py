@@ -378,7 +378,8 @@ class HostLinks:
         )
 
     def _remove_link(self, item: Link) -> None:
-        self._route.link("del", index=_index_of(item.name))
+        if index := _index_of(item.name):
+            self._route.link("del", index=index)
         self._index.pop(item.name, None)
 
     def _remove_address(self, item: Address) -> None:

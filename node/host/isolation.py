@@ -49,7 +49,10 @@ async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sl
 
 
 async def in_thread(function: Callable[..., T], *args: Any) -> T:
-    """Call a function in a dedicated thread, because it may block on a disk forever."""
+    """Call a function in a dedicated thread, because it may block forever or change the thread's namespaces.
+
+    The thread cannot delay the agent's exit. Cancelling the caller does not stop it.
+    """
     loop = asyncio.get_running_loop()
     future: asyncio.Future[T] = loop.create_future()
 

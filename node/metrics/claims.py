@@ -16,6 +16,7 @@ from typing import Any, Final
 from node.events import EventRecorder
 from node.host.isolation import InThread, Sleep
 from node.metrics.exposition import Page, labels
+from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
@@ -86,7 +87,7 @@ class ClaimUsage:
                 key = f"{pod.namespace}/{claim_name(pod.name, volume)}"
                 if key in self._assignments.claims and key not in measurements:
                     measured = await self._measure(pod, volume, self._measurements.get(key))
-                    if measured is not None:
+                    if measured is not None and key in self._assignments.claims:  # it may have gone meanwhile
                         measurements[key] = measured
                         self._record_events(pod, key, measured.usage)
         self._measurements = measurements
@@ -98,7 +99,7 @@ class ClaimUsage:
         try:
             async with asyncio.timeout(MEASURE_TIMEOUT_S):
                 usage = await self._in_thread(self._volumes.measure, pod, volume)
-        except (OSError, TimeoutError, LookupError, ValueError) as error:
+        except (ConfigError, OSError, TimeoutError, LookupError, ValueError) as error:
             log.debug("cannot measure the usage of volume %s of pod %s: %s", volume.name, pod.key, error)
             return None
         if usage is None:

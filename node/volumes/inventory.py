@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, shared
+from node.volumes import diskimage, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.localvolumes import DEFAULT_PARENT
@@ -76,7 +76,7 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str]) -> list[dict[str,
 
 
 def _inferred(path: Path) -> dict[str, Any]:
-    image = path.with_name(f"{path.name}.img")
+    image = staging.image_at(path)
     if not image.exists():
         return {"volumeMode": "Filesystem"}
     block = not diskimage.is_formatted(image) or not path.is_dir()  # only a file system has a mount point

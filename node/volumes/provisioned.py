@@ -91,11 +91,7 @@ def path_of(volume: PersistentVolume) -> Path:
 
 
 def image_of(volume: PersistentVolume) -> Path:
-    return _image_at(path_of(volume))
-
-
-def _image_at(path: Path) -> Path:
-    return path.with_name(f"{path.name}.img")
+    return staging.image_at(path_of(volume))
 
 
 def is_block(volume: PersistentVolume) -> bool:
@@ -219,9 +215,9 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
             if shared.is_shared(volume):
                 shared.check(path)
             make_directory(path.parent, Path(path.anchor))
-            if _image_at(original).exists():
+            if staging.image_at(original).exists():
                 copies.copy_image(
-                    _image_at(original), original, image_of(volume), notes, formatted=not is_block(volume)
+                    staging.image_at(original), original, image_of(volume), notes, formatted=not is_block(volume)
                 )
             elif original.is_dir():
                 _copy_directory(volume, original)
@@ -232,7 +228,7 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
 
 def _will_copy_image(volume: PersistentVolume, notes: Path) -> bool:
     """Whether `copy` would write a new image."""
-    original = _image_at(Path(volume.metadata.annotations[COPY_OF]))
+    original = staging.image_at(Path(volume.metadata.annotations[COPY_OF]))
     return not expected_layout(volume, notes) and not image_of(volume).exists() and original.exists()
 
 

@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from node.host.isolation import in_thread
 from node.host.mounts import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_RDONLY, MS_REMOUNT, mount, unmount
-from node.runtime.background import in_daemon_thread
 from node.runtime.client import CALL_S, Containerd, explained
 from node.runtime.containerd import snapshots_pb2, types_pb2
 from node.runtime.containers import removal
@@ -49,7 +49,7 @@ class ImageVolumes:
                 )
                 response = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
             try:
-                await in_daemon_thread(lambda: _mount(list(response.mounts), place))
+                await in_thread(lambda: _mount(list(response.mounts), place))
             except OSError as error:
                 raise RuntimeFailure(
                     CREATE_CONTAINER_ERROR, f"ImageVolumeMountFailed: {image.name}: {error}"

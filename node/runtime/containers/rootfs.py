@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from node.host.isolation import in_thread
 from node.host.mounts import (
     CLONE_FS,
     CLONE_NEWNS,
@@ -28,7 +29,6 @@ from node.host.mounts import (
     unmount,
     unshare,
 )
-from node.runtime.background import in_daemon_thread
 from node.runtime.containerd import types_pb2
 from node.runtime.containers.volumecopy import copy_tree, fill_if_empty
 from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
@@ -116,7 +116,7 @@ async def _inside(
 ) -> T:
     """Run `work` in a dedicated thread. Its argument is a function that enters the root file system."""
     try:
-        return await in_daemon_thread(lambda: work(partial(_enter, mounts, scratch)))
+        return await in_thread(lambda: work(partial(_enter, mounts, scratch)))
     except OSError as error:
         raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{operation}: {error}") from error
 

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from weakref import WeakValueDictionary
 
+from node.host.isolation import in_thread
 from node.host.tls import load_key_pair
-from node.runtime.background import in_daemon_thread
 from node.runtime.images.reference import Reference
 from node.runtime.images.sources import Source
 from steersman.clock import Clock, Entropy
@@ -195,7 +195,7 @@ async def _first_answer(
     try:
         while unasked or pending:
             if unasked:
-                pending.add(asyncio.create_task(in_daemon_thread(partial(ask, unasked.pop(0)))))
+                pending.add(asyncio.create_task(in_thread(partial(ask, unasked.pop(0)))))
             timeout_s = NEXT_MEMBER_S if unasked else None
             done, _ = await asyncio.wait(pending, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             for task in done:

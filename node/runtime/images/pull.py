@@ -23,8 +23,8 @@ from typing import Any, NamedTuple
 import grpc
 import grpc.aio
 
+from node.host.isolation import in_thread
 from node.runtime import metrics
-from node.runtime.background import in_daemon_thread
 from node.runtime.client import Containerd, failure, ignoring
 from node.runtime.containerd import images_pb2, snapshots_pb2
 from node.runtime.images import access, reference
@@ -338,11 +338,11 @@ class Images:
     async def _resolve(self, request: _Request, *, impatient: bool) -> Source:
         """Ask the registry in an image's name for it. This is also what authorizes the use of cached content."""
         ref, settings = request.reference, self._settings
-        remote = await in_daemon_thread(
+        remote = await in_thread(
             lambda: RemoteImage.of(ref, settings.hosts, request.auths, impatient=impatient, pauses=self._pauses)
         )
         try:
-            digest = await in_daemon_thread(lambda: remote.resolve(ref.target))
+            digest = await in_thread(lambda: remote.resolve(ref.target))
             # The machine's cache serves content by digest to any pull, so a pod's private image stays out of it.
             grants = access.grants_of(remote.login, request.user)
             return Source(remote, digest, cache=None if grants else settings.cache, grants=grants)

@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
+from node.host.isolation import in_thread
 from node.runtime import metrics
-from node.runtime.background import in_daemon_thread
 from node.runtime.images.imagecache import Download, ImageCache
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.hosts import Hosts
@@ -63,14 +63,12 @@ class Source:
 
     async def manifests(self, platform: Platform) -> list[Manifest]:
         """The manifests from the top one down to the image for a platform."""
-        return await in_daemon_thread(
-            lambda: select(self.top or self._manifest(self.digest), platform, self._stored_manifest)
-        )
+        return await in_thread(lambda: select(self.top or self._manifest(self.digest), platform, self._stored_manifest))
 
     async def blob(self, digest: str, size: int, offset: int = 0) -> AsyncIterator[bytes]:
         """The bytes of a blob from `offset` on."""
         chunks = self._read(digest, size, offset, partial(self._download, digest, size))
-        while (chunk := await in_daemon_thread(lambda: next(chunks, None))) is not None:
+        while (chunk := await in_thread(lambda: next(chunks, None))) is not None:
             yield chunk
 
     async def verify(self, digest: str, size: int) -> None:
@@ -82,7 +80,7 @@ class Source:
                 hashed.update(chunk)
             return digest_of(hashed)
 
-        if (received := await in_daemon_thread(download)) != digest:
+        if (received := await in_thread(download)) != digest:
             raise RegistryError(f"digest mismatch: expected {digest}, received {received}")
 
     def _manifest(self, digest: str) -> Manifest:

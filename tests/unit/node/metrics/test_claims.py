@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from typing import Any, cast
+from unittest.mock import Mock
 
 from node.events import EventRecorder
 from node.metrics.claims import ClaimUsage
+from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.plugin import VolumeUsage
@@ -53,3 +55,21 @@ async def test_a_volume_that_takes_long_to_measure_is_measured_seldom(pod: Any) 
     (stats,) = usage.of_pod(user.key)
     assert stats["pvcRef"] == {"name": "data", "namespace": "default"}
     assert b"uses 3Mi, which exceeds its capacity of 1Mi" in events[0]
+
+
+async def test_a_failing_driver_or_a_vanishing_claim_does_not_hide_other_claims(pod: Any) -> None:
+    assignments, names = Assignments(), ("failing", "vanishing", "healthy")
+    user = Pod.from_dict(pod(volumes=[{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]))
+    assignments.pods[user.key] = user
+    for name in names:
+        assignments.claims[f"default/{name}"] = PersistentVolumeClaim.from_dict({"metadata": {"name": name}})
+
+    def measure(_pod: Pod, volume: Any) -> VolumeUsage:
+        if volume.name == "failing":
+            raise ConfigError("the driver is not registered")
+        assignments.claims.pop("default/vanishing", None)
+        return VolumeUsage(2, 1, 1, 2, 1, 1)
+
+    usage = ClaimUsage(assignments, Mock(measure=measure), Mock(), at_once, ManualClock(), ManualTime().sleep)
+    await usage.measure_due_claims()
+    assert [sample.name for sample in usage.samples()] == ["healthy"]
