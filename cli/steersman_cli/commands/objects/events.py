@@ -28,8 +28,13 @@ def events(context: click.Context, /, subject: str, types: str, watch: bool, **o
       steer events --types Warning --all-namespaces --watch
     """
     session: Session = context.obj
-    selectors = [f"type={types}"] if types else []
+    type_names = {name.capitalize() for name in types.split(",") if name}
+    if len(type_names) > 1 and type_names != {"Normal", "Warning"}:
+        raise click.ClickException("valid --types are Normal or Warning")
+    selectors = [f"type={type_names.pop()}"] if len(type_names) == 1 else []
     if subject:
+        if "/" not in subject:
+            raise click.ClickException("--for must be in resource/name form")
         (target,) = session.run(lambda client: targets(session, client, [subject]))
         selectors += [f"involvedObject.kind={target.info.kind}", f"involvedObject.name={target.names[0]}"]
     sort_by = "" if watch else ".lastTimestamp"
