@@ -5,7 +5,12 @@ from __future__ import annotations
 
 import builtins
 import datetime as dt
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import (
+    Callable,
+    Iterable,
+    Iterator,
+    Sequence,
+)
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, Literal, TypedDict, Unpack, cast, overload
@@ -14,6 +19,7 @@ from steersman import streams
 from steersman._client.base import (
     K,
     Kind,
+    Labels,
 )
 from steersman._client.batches import PatchFormat, Propagation
 from steersman._client.pods import PodReference
@@ -268,6 +274,7 @@ class BlockingCalls:
         "Ready=False". An entry does not count while it describes an earlier generation of the object.
 
         Raises:
+            RolloutError: the condition is "Complete", and the Job has failed.
             TimeoutError: the condition was not met in time. The message lists the object's conditions.
         """
         return self._thread.run(self._client.wait(kind, name, condition, namespace, timeout=timeout))
@@ -337,9 +344,9 @@ class BlockingCalls:
 
         A `LogsRequest` in place of all arguments gives raw chunks: bytes from `Client`, and messages from `AsyncClient`.
 
-        With `follow`, the log continues until the container exits, and a broken connection raises ApiError. `tail` starts
-        with that many recent lines. `since` starts that many seconds ago, or at that time. `previous` reads the log from
-        before the container's last restart.
+        With `follow`, the call waits up to a minute for the container to start. The log continues until the container
+        exits, and a broken connection raises ApiError. `tail` starts with that many recent lines. `since` starts that many
+        seconds ago, or at that time. `previous` reads the log from before the container's last restart.
         """
         return self._thread.iterate(
             cast(Any, self._client).logs(
@@ -478,7 +485,7 @@ class BlockingCalls:
         kind: type[K] | str,
         namespace: str | None = "",
         *,
-        labels: str = "",
+        labels: Labels = "",
         fields: str = "",
         limit: int = 0,
         continue_token: str = "",
@@ -490,7 +497,7 @@ class BlockingCalls:
     ) -> ObjectList[K]:
         """List the objects of one kind in a namespace, or in all namespaces (""). None means the client's namespace.
 
-        `revision` or `at` reads an earlier state, as in `get`.
+        `labels` is a selector or a dictionary. `revision` or `at` reads an earlier state, as in `get`.
         """
         return self._thread.run(
             self._client.list(
@@ -513,7 +520,7 @@ class BlockingCalls:
         kind: type[K] | str,
         namespace: str = "",
         *,
-        labels: str = "",
+        labels: Labels = "",
         fields: str = "",
         revision: int = 0,
         timeout: float | None = None,
@@ -538,7 +545,7 @@ class BlockingCalls:
         )
 
     def watch_batches(
-        self, kind: Kind, namespace: str = "", *, labels: str = "", fields: str = "", revision: int = 0
+        self, kind: Kind, namespace: str = "", *, labels: Labels = "", fields: str = "", revision: int = 0
     ) -> Iterator[pb.WatchResponse]:
         """Open a raw watch stream. Each response holds whole revisions, and a broken stream is not resumed."""
         return self._thread.iterate(

@@ -69,6 +69,8 @@ class Cache(Generic[K]):
         entropy: Entropy | None = None,
         by_pages: bool = False,
     ) -> None:
+        if hasattr(type(client), "__enter__") and not hasattr(client, "__aenter__"):
+            raise TypeError("a Cache needs an AsyncClient: use AsyncClient.connect(), or Client.watch without asyncio")
         if not hasattr(kind, "KIND"):
             raise TypeError(
                 f"a Cache needs a class, such as Pod or a subclass of steersman.models.Resource, not {kind!r}. "

@@ -83,7 +83,12 @@ class AsyncClient(Writes, Containers, Insight, Cluster):
         Raises:
             ConfigError: there is no configuration, or its files cannot be read.
         """
-        settings = config.load(Path(path), cluster) if path else config.discover(cluster)
+        try:
+            settings = config.load(Path(path), cluster) if path else config.discover(cluster)
+        except config.ConfigError as error:
+            if not path and Path(cluster).is_file():
+                error.add_note(f"The first argument is a cluster's name. To use a file, pass path={cluster!r}.")
+            raise
         return cls(GrpcTransport.from_config(settings), namespace=settings.namespace)
 
     def acting_as(self, actor: str) -> AsyncClient:

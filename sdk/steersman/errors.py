@@ -190,7 +190,7 @@ class ApiError(Exception):
 
 
 class RolloutError(Exception):
-    """A rollout has failed, or the object has no rollout to wait for."""
+    """A rollout or a Job has failed, or the object has no rollout to wait for."""
 
 
 def _qualified(resource: str, group: str) -> str:

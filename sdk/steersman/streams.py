@@ -92,6 +92,9 @@ async def run(
     """Run a command in a container, and wait until it exits. Raises ApiError if it cannot be run."""
     if isinstance(command, str):
         raise TypeError(f"command must be a list of arguments, such as {['sh', '-c', command]}")
+    command = list(command)
+    if not all(isinstance(argument, str | bytes) for argument in command):
+        raise TypeError(f"the arguments of a command must be strings: {command}")
     if isinstance(stdin, str):
         stdin = stdin.encode()
     if not isinstance(stdin, bytes | bytearray | memoryview | None):

@@ -48,7 +48,10 @@ class Client(BlockingCalls):
     It has the methods of `AsyncClient` with the same signatures, except for `exec`, `attach` and `over`.
     """
 
-    def __init__(self, make: Callable[[], AsyncClient]) -> None:
+    def __init__(self, make: Callable[[], AsyncClient] | None = None) -> None:
+        if not callable(make):
+            raise TypeError("create a client with Client.connect()")
+
         async def create() -> AsyncClient:
             return make()
 

@@ -126,6 +126,7 @@ steersman.client.Finding: steersman.answers.Finding
 steersman.client.GrpcTransport: steersman.transport.GrpcTransport
 steersman.client.KubeObject: steersman.types.meta.KubeObject
 steersman.client.ObjectList: 'class (items, revision, continue_token='''')'
+steersman.client.ObjectList.__getitem__: (index)
 steersman.client.ObjectList.__iter__: ()
 steersman.client.ObjectList.__len__: ()
 steersman.client.RESUME_BACKOFF_S: value
@@ -816,7 +817,7 @@ steersman.sync: module
 steersman.sync.Answer: steersman.answers.Answer
 steersman.sync.ApiError: steersman.errors.ApiError
 steersman.sync.AsyncClient: steersman.client.AsyncClient
-steersman.sync.Client: class (make)
+steersman.sync.Client: class (make=None)
 steersman.sync.Client.__enter__: ()
 steersman.sync.Client.acting_as: (actor)
 steersman.sync.Client.add_member: '(name, raft_address, *, timeout=30.0)'

@@ -21,6 +21,7 @@ OUTPUTS = (
     "^$",
     "^$",
     "^$",
+    "^$",
     "^listening\n",
     "^apple\npear\n",
     "apiVersion: apps/v1",
@@ -78,7 +79,7 @@ def test_the_examples_run(lab, tmp_path):
         for example, pattern in zip(EXAMPLES, OUTPUTS, strict=True):
             run_example(example, pattern, lab.environment, tmp_path)
         web = lab.client.get(models.Deployment, "web")
-        assert web.spec.revision_history_limit == 3
+        assert web.spec.revision_history_limit == 4
         assert web.spec.template.spec.containers[0].command
         assert (tmp_path / "copy.yaml").read_text() == MANIFEST
     finally:
@@ -109,6 +110,13 @@ def test_logs_are_whole_lines_of_text(client):
         list(client.logs("shell", previous=True))
     with pytest.raises(TimeoutError, match="log of shell"):
         list(client.logs("shell", follow=True, tail=0, timeout=0.1))
+
+
+def test_the_log_of_a_new_job_can_be_followed_at_once(client):
+    job = models.Job(metadata=models.ObjectMeta(name="new"))
+    job.spec.template.spec.restart_policy = "Never"
+    job.spec.template.spec.containers = [models.Container(name="main", image=BUSYBOX, command=["echo", "done"])]
+    assert list(client.logs(client.create(job), follow=True, timeout=PATIENCE_S)) == ["done"]
 
 
 def test_a_pod_can_be_named_in_every_form(lab, client):

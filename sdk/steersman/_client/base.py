@@ -7,6 +7,7 @@ import inspect
 import warnings
 from collections.abc import (
     Callable,
+    Mapping,
 )
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
@@ -34,6 +35,7 @@ else:  # defaults need Python 3.13
 
 T = TypeVar("T")
 Kind = type[Any] | str
+Labels = str | Mapping[str, str]
 
 # The blocking client collects warnings here, because its caller's stack is in another thread.
 deferred_warnings: ContextVar[list[str] | None] = ContextVar("deferred_warnings", default=None)

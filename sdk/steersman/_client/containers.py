@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import datetime as dt
 import functools
+import itertools
 import math
 import subprocess
 from collections.abc import (
@@ -17,7 +18,7 @@ from collections.abc import (
 )
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
-from typing import Any, overload
+from typing import Any, Final, overload
 
 from steersman import streams
 from steersman._client import pods
@@ -26,8 +27,20 @@ from steersman._client.pods import PodReference
 from steersman._client.reads import Reads
 from steersman._timeouts import time_limit
 from steersman.deprecation import renamed_parameters
+from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2
+
+START_WAIT_S: Final = 60.0  # how long a followed log waits for its container
+START_POLL_S: Final = 0.5
+# The endings of the errors for a container that is starting normally. Reading the pod instead would need another permission.
+_STARTING: Final = (
+    "has no pods",
+    "does not have a host assigned",
+    "is not on this node",
+    "ContainerCreating",
+    "PodInitializing",
+)
 
 
 class Containers(Reads):
@@ -65,9 +78,9 @@ class Containers(Reads):
 
         A `LogsRequest` in place of all arguments gives raw chunks: bytes from `Client`, and messages from `AsyncClient`.
 
-        With `follow`, the log continues until the container exits, and a broken connection raises ApiError. `tail` starts
-        with that many recent lines. `since` starts that many seconds ago, or at that time. `previous` reads the log from
-        before the container's last restart.
+        With `follow`, the call waits up to a minute for the container to start. The log continues until the container
+        exits, and a broken connection raises ApiError. `tail` starts with that many recent lines. `since` starts that many
+        seconds ago, or at that time. `previous` reads the log from before the container's last restart.
         """
         if isinstance(pod, streams_pb2.LogsRequest):
             if any((namespace, container, follow, previous, timestamps)) or (tail, since, timeout) != (None,) * 3:
@@ -78,6 +91,8 @@ class Containers(Reads):
         request = streams_pb2.LogsRequest(
             container=container, follow=follow, tail_lines=tail, previous=previous, timestamps=timestamps
         )
+        if not isinstance(since, int | float | dt.timedelta | dt.datetime | None):
+            raise TypeError(f"since must be a number of seconds, a timedelta or a datetime, not {since!r}")
         if isinstance(since, dt.datetime):
             request.since_time = since.astimezone(dt.UTC).isoformat()
         elif since is not None:
@@ -88,16 +103,29 @@ class Containers(Reads):
     async def _log_lines(
         self, target: pods.Target, request: streams_pb2.LogsRequest
     ) -> AsyncGenerator[builtins.list[str], None]:
-        request.pod, request.namespace = await pods.pod_name(self, target), target.namespace
         unfinished = bytearray()
-        async for response in self.logs(request):
-            complete, newline, rest = response.data.rpartition(b"\n")
+        async for chunk in self._log_chunks(target, request):
+            complete, newline, rest = chunk.rpartition(b"\n")
             if newline:
                 yield [line.removesuffix("\r") for line in (unfinished + complete).decode(errors="replace").split("\n")]
                 unfinished.clear()
             unfinished += rest
         if unfinished:
             yield [unfinished.decode(errors="replace")]
+
+    async def _log_chunks(self, target: pods.Target, request: streams_pb2.LogsRequest) -> AsyncIterator[bytes]:
+        may_wait = request.follow and not request.previous
+        for waited in itertools.count(0, START_POLL_S):
+            try:
+                request.pod, request.namespace = await pods.pod_name(self, target), target.namespace
+                async for response in self.logs(request):
+                    may_wait = False  # starting again would repeat lines
+                    yield response.data
+                return
+            except ApiError as error:
+                if not (may_wait and waited < START_WAIT_S and error.message.endswith(_STARTING)):
+                    raise
+            await self.pause(START_POLL_S)
 
     async def run(
         self,

@@ -6,13 +6,15 @@ import builtins
 from collections.abc import (
     AsyncGenerator,
     AsyncIterator,
+    Mapping,
     Sequence,
 )
 from typing import Any, Final
 
 import msgspec
 
-from steersman._client.base import ClientBase, K, Kind, type_of
+from steersman import selectors
+from steersman._client.base import ClientBase, K, Kind, Labels, type_of
 from steersman._client.iteration import Batched
 from steersman._client.results import ObjectList, WatchEvent
 from steersman._client.watches import resumed_watch
@@ -55,7 +57,7 @@ class Reads(ClientBase):
         kind: type[K] | str,
         namespace: str | None = "",
         *,
-        labels: str = "",
+        labels: Labels = "",
         fields: str = "",
         limit: int = 0,
         continue_token: str = "",
@@ -66,12 +68,12 @@ class Reads(ClientBase):
     ) -> ObjectList[K]:
         """List the objects of one kind in a namespace, or in all namespaces (""). None means the client's namespace.
 
-        `revision` or `at` reads an earlier state, as in `get`.
+        `labels` is a selector or a dictionary. `revision` or `at` reads an earlier state, as in `get`.
         """
         request = pb.ListRequest(
             type=type_of(kind),
             namespace=self._namespace(kind, namespace),
-            label_selector=labels,
+            label_selector=self._selector(labels, namespace),
             field_selector=fields,
             limit=limit,
             continue_token=continue_token,
@@ -87,7 +89,7 @@ class Reads(ClientBase):
         kind: type[K] | str,
         namespace: str = "",
         *,
-        labels: str = "",
+        labels: Labels = "",
         fields: str = "",
         revision: int = 0,
         timeout: float | None = None,
@@ -111,7 +113,7 @@ class Reads(ClientBase):
         return Batched(batches, timeout, f"watching {getattr(kind, 'PLURAL', kind)}")
 
     def _resumed_watch(
-        self, kind: Kind, namespace: str, labels: str, fields: str, revision: int
+        self, kind: Kind, namespace: str, labels: Labels, fields: str, revision: int
     ) -> AsyncGenerator[builtins.list[pb.WatchEvent], None]:
         return resumed_watch(
             lambda after: self.watch_batches(kind, namespace, labels=labels, fields=fields, revision=after),
@@ -119,6 +121,11 @@ class Reads(ClientBase):
             self._entropy,
             resume=not self._is_simulated,  # in a simulation, `Expired` means that nothing will change any more
         )
+
+    def _selector(self, labels: Labels, namespace: str | None) -> str:
+        if self.lossless and namespace and "=" in namespace:  # it would silently match nothing
+            raise ValueError(f"{namespace!r} is not a namespace: to select by labels, pass labels={namespace!r}")
+        return str(selectors.from_labels(labels)) if isinstance(labels, Mapping) else labels
 
     def _event(self, kind: Kind, event: pb.WatchEvent) -> WatchEvent[Any]:
         obj = event.object
@@ -129,7 +136,7 @@ class Reads(ClientBase):
         kind: Kind,
         namespace: str = "",
         *,
-        labels: str = "",
+        labels: Labels = "",
         fields: str = "",
         revision: int = 0,
     ) -> AsyncIterator[pb.WatchResponse]:
@@ -137,7 +144,7 @@ class Reads(ClientBase):
         request = pb.WatchRequest(
             type=type_of(kind),
             namespace=namespace,
-            label_selector=labels,
+            label_selector=self._selector(labels, namespace),
             field_selector=fields,
             revision=revision,
             bookmarks=True,

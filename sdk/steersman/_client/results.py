@@ -31,6 +31,9 @@ class ObjectList(Generic[T]):
     def __len__(self) -> int:
         return len(self.items)
 
+    def __getitem__(self, index: int) -> T:
+        return self.items[index]
+
 
 @dataclass(frozen=True, slots=True)
 class WatchEvent(Generic[T]):

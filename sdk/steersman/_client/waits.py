@@ -53,6 +53,7 @@ class Waits(Reads):
         "Ready=False". An entry does not count while it describes an earlier generation of the object.
 
         Raises:
+            RolloutError: the condition is "Complete", and the Job has failed.
             TimeoutError: the condition was not met in time. The message lists the object's conditions.
         """
         if isinstance(condition, str) and not _CONDITION.fullmatch(condition):
@@ -70,8 +71,16 @@ class Waits(Reads):
                     continue
                 obj = self._decode(kind, state.json)
                 if isinstance(condition, str):
-                    if has_condition(msgspec.json.decode(state.json), condition):
+                    document = msgspec.json.decode(state.json)
+                    if has_condition(document, condition):
                         return obj
+                    is_job = (state.api_version, state.kind) == ("batch/v1", "Job")
+                    if (
+                        is_job
+                        and condition.lower() in ("complete", "complete=true")
+                        and has_condition(document, "Failed")
+                    ):
+                        raise RolloutError(f"{_label(kind, name)} has failed: {_describe_conditions(state)}")
                 elif await call_back(condition, obj):
                     return obj
 
@@ -93,8 +102,9 @@ class Waits(Reads):
             TimeoutError: the rollout did not finish in time. The message says how far it is.
         """
         message = ""
+        advice = f"for the cause, run `steer why {_kind_name(kind)}/{name} -n {self._namespace(kind, namespace)}`"
         async with (
-            time_limit(timeout, lambda: f"the rollout of {_label(kind, name)}: {message or 'no response'}"),
+            time_limit(timeout, lambda: f"the rollout of {_label(kind, name)}: {message or 'no response'} ({advice})"),
             aclosing(self._states(kind, name, namespace)) as states,
         ):
             while True:
@@ -159,8 +169,12 @@ def _conditions(document: Document) -> list[Document]:
     return (document.get("status") or {}).get("conditions") or []
 
 
+def _kind_name(kind: Kind) -> str:
+    return str(getattr(kind, "KIND", kind)).rpartition("/")[2].lower()
+
+
 def _label(kind: Kind, name: str) -> str:
-    return f'{str(getattr(kind, "KIND", kind)).lower()} "{name}"'
+    return f'{_kind_name(kind)} "{name}"'
 
 
 def _describe_conditions(state: pb.Object | None) -> str:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import builtins
+import io
 import logging
 import operator
+import re
 from collections.abc import (
     Callable,
     Iterable,
@@ -166,6 +168,10 @@ class Writes(Waits, Batches):
         Raises:
             ValueError: the manifest does not consist of YAML or JSON objects.
         """
+        if isinstance(manifest, io.IOBase):
+            raise ValueError("the manifest is an open file: pass its Path or its text")
+        if isinstance(manifest, str) and re.fullmatch(r"[^\s#]+\.(ya?ml|json)", manifest):
+            raise ValueError(f"a string is parsed as YAML: to apply a file, pass Path({manifest!r})")
         if isinstance(manifest, Path):
             manifest = await asyncio.to_thread(manifest.read_bytes)
         results = []
@@ -215,6 +221,10 @@ class Writes(Waits, Batches):
         that the patch contains, and "json" takes a list of operations (RFC 6902). The default is a merge patch, with a
         warning if it removes anything that a strategic patch would keep.
         """
+        if format is None and isinstance(patch, builtins.list):
+            raise ApiError(
+                "BadRequest", 'a merge patch must be a JSON object: for a list of operations, pass format="json"'
+            )
         request = self.patch_request(
             kind,
             name,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Generic, TypeVar
 
@@ -12,6 +13,14 @@ from steersman.models import Resource
 
 R = TypeVar("R", bound=Resource)
 Function = Callable[[R, Context], Awaitable[None] | None]
+
+
+def _checked(function: Function[R]) -> Function[R]:
+    try:
+        inspect.signature(function, follow_wrapped=False).bind(None, None)
+    except TypeError:
+        raise TypeError("a controller's function must take two arguments: the object and a Context") from None
+    return function
 
 
 class Controller(Generic[R]):
@@ -28,7 +37,7 @@ class Controller(Generic[R]):
         """
         if self._finalize is not None:
             raise ValueError(f"the controller {self._settings.name} already has a finalizer")
-        self._finalize = function
+        self._finalize = _checked(function)
         return function
 
 
@@ -62,7 +71,7 @@ def controller(
 
     def decorate(function: Function[R]) -> Controller[R]:
         definition = Controller[R]()
-        definition._settings, definition._reconcile = settings, function
+        definition._settings, definition._reconcile = settings, _checked(function)
         return definition
 
     return decorate

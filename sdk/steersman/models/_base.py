@@ -50,6 +50,11 @@ class Resource(Model):
         super().__init__(**values)
         self._source = {"apiVersion": self.API_VERSION, "kind": self.KIND} | self._source
 
+    def _unknown_field(self, name: str) -> str:
+        if name in ObjectMeta._fields:
+            return f"{type(self).__name__} has no field {name}; did you mean metadata=ObjectMeta({name}=...)?"
+        return super()._unknown_field(name)
+
     @property
     def name(self) -> str:
         """The object's `metadata.name`."""

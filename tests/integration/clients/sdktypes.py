@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 from tests.manual import ROOT, blocks
-from tests.sdkexamples import EXAMPLES
+from tests.sdkexamples import EXAMPLES, example_under
 
 # An unused `type: ignore` is an error, so each one asserts that mypy finds the mistake.
 INFERENCE = """
@@ -31,7 +31,9 @@ Pod(specs=None)  # type: ignore[call-arg]
 
 def test_the_examples_pass_and_mistakes_are_found(tmp_path):
     models = [block.text for block in blocks("docs/guides/models.md") if block.rule == "file"]
-    for number, program in enumerate([*EXAMPLES, *models, INFERENCE]):
+    for number, program in enumerate(
+        [*EXAMPLES, *models, example_under("controllers", "A first controller"), INFERENCE]
+    ):
         (tmp_path / f"example{number}.py").write_text(program)
     command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "."]
     result = subprocess.run(

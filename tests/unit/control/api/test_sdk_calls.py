@@ -1,14 +1,18 @@
 """The SDK's everyday calls against a member's handlers."""
 
 import asyncio
+import io
 import json
 from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
 
-from steersman import ApiError, Client, models, types
+from steersman import ApiError, Cache, Client, models, types
+from steersman.config import ConfigError
+from steersman.controller import controller
 from steersman.errors import RolloutError
+from steersman.v1 import objects_pb2
 from tests.patience import until
 
 CONTAINERS = [{"name": "web", "image": "app:1", "command": ["serve"]}, {"name": "proxy", "image": "proxy:1"}]
@@ -212,3 +216,57 @@ async def test_update_warns_if_it_cannot_read_the_fields_that_a_view_lacks(clien
     monkeypatch.setattr(client, "_read", AsyncMock(side_effect=ApiError("Forbidden", "no")))
     with pytest.warns(UserWarning, match="steersman.models"):
         await client.update(types.Deployment(metadata=web.metadata, spec=web.spec))
+
+
+async def test_labels_can_be_a_mapping_and_lists_can_be_indexed(client):
+    labels = {"app": "shop", "tier": "front"}
+    shop = await client.create({**WEB, "metadata": {"name": "web-shop", "labels": labels}})
+    assert (await client.list("deploy", labels=labels))[0] == shop
+    assert (await anext(client.watch("deploy", labels=labels))).object == shop
+    assert not await client.list("deploy", labels={**labels, "tier": "back"})
+
+
+@pytest.mark.parametrize(
+    ("mistake", "advice"),
+    [
+        (lambda client: client.apply("web.yaml"), r"Path\('web.yaml'\)"),
+        (lambda client: client.apply(io.StringIO("kind: Pod")), "its Path"),
+        (lambda client: client.list("pods", "app=web"), "labels='app=web'"),
+        (lambda client: anext(client.watch("pods", "app=web", timeout=1)), "labels='app=web'"),
+        (lambda client: client.patch("deploy", "web", [{"op": "remove", "path": "/x"}]), 'format="json"'),
+        (lambda client: client.logs("web", since="5m"), "timedelta"),
+        (lambda client: client.run("web", ["sleep", 1]), "must be strings"),
+        (
+            lambda client: client.wait_for_rollout("apps/v1/Deployment", "web", timeout=0),
+            "steer why deployment/web -n default",
+        ),
+        (lambda client: Cache(Client(lambda: client), models.Pod), "needs an AsyncClient"),
+        (lambda _: models.Pod(name="web"), r"ObjectMeta\(name="),
+        (lambda _: Client.connect(__file__), "pass path="),
+        (lambda _: Client(), r"Client\.connect"),
+        (lambda _: controller("a", models.Pod)(lambda pod: None), "the object and a Context"),
+        (lambda _: controller("a", models.Pod)(lambda *_: None).finalizer(lambda: None), "the object and a Context"),
+    ],
+)
+async def test_a_common_mistake_says_what_to_do(client, mistake, advice):
+    with pytest.raises((TypeError, ValueError, TimeoutError, ApiError, ConfigError), match=advice):
+        await mistake(client)
+
+
+async def test_waiting_for_a_failed_job_to_complete_raises_at_once(client, monkeypatch):
+    async def states(*_):
+        status = {"conditions": [{"type": "Failed", "status": "True", "message": "backoff limit"}]}
+        yield objects_pb2.Object(api_version="batch/v1", kind="Job", json=json.dumps({"status": status}).encode())
+
+    monkeypatch.setattr(client, "_states", states)
+    assert await client.wait("jobs", "migrate", "Failed")
+    with pytest.raises(RolloutError, match="backoff limit"):
+        await client.wait("jobs", "migrate", "Complete")
+
+
+async def test_only_a_followed_log_waits_for_a_pod_and_not_for_ever(client, monkeypatch):
+    monkeypatch.setattr(client, "pause", AsyncMock(return_value=True))
+    for follow in (False, True):
+        with pytest.raises(ApiError, match="has no pods"):
+            await anext(client.logs("deploy/web", follow=follow))
+        assert client.pause.called == follow
