@@ -124,6 +124,11 @@ def raised(
         cluster.down(BENCH_LAB, lambda _: None)
 
 
+def client_environment(topology: Topology) -> dict[str, str]:
+    """Return an environment in which the SDK and Kubernetes' clients all use the lab."""
+    return {**os.environ, "KUBECONFIG": str(topology.kubeconfig), "STEERSMAN_CONFIG": str(topology.kubeconfig)}
+
+
 def on_host(topology: Topology, host: str, script: str) -> str:
     """Run a shell script on a lab host; returns what it printed."""
     argv = hosts.enter_argv(topology, topology.host(host), ["sh", "-c", script])

@@ -29,6 +29,8 @@ PARTS = (
     "ingress",
     "balancers",
     "why",
+    "clients.programs",
+    "clients.speed",
 )
 USAGE = f"""\
 Usage: bench/run [PART]... [--json]    measure these parts, or all of them
