@@ -17,6 +17,8 @@ ABSENT: Final[dict[str, Any]] = {}  # the source of a model that stands for an u
 SCALARS: Final = (str, int, float, bool)
 _Unparsed = dict[str, msgspec.Raw] | None
 parse_shallow: Final[Callable[[Any], Any]] = msgspec.json.Decoder(_Unparsed | list[_Unparsed]).decode
+_parse_object: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_parse_objects: Final = msgspec.json.Decoder(list[dict[str, msgspec.Raw]]).decode
 
 
 def field(*, default: Any = None, name: str = "", required: bool = False, column: str = "", **schema: Any) -> Any:
@@ -76,6 +78,18 @@ class Field:
         base, arguments = split(self.hint)
         return parse_shallow if is_model(arguments[0] if base is list else base) else msgspec.json.decode
 
+    @cached_property
+    def _read(self) -> Callable[[msgspec.Raw], Any] | None:
+        """A faster `load` of unparsed JSON for the common types. It raises ValidationError for null and other types."""
+        base, arguments = split(self.hint)
+        if is_model(base):
+            return lambda raw: base._wrap(_parse_object(raw))
+        if base is list and is_model(arguments[0]):
+            return lambda raw: list(map(arguments[0]._wrap, _parse_objects(raw)))
+        if self.hint in (str, int, bool, list[str], dict[str, str]):
+            return msgspec.json.Decoder(self.hint).decode
+        return None
+
     def source(self, model: Any) -> Any:
         """Return the JSON value that was last read or assigned, or None."""
         source = model._source.get(self.key)
@@ -84,6 +98,13 @@ class Field:
     def __get__(self, model: Any, owner: type) -> Any:
         if model is None:
             return self
+        raw = model._source.get(self.key)
+        if type(raw) is msgspec.Raw and (read := self._read):
+            try:
+                value = read(raw)
+                return value if type(value) in SCALARS else model.__dict__.setdefault(self.name, value)
+            except msgspec.ValidationError:
+                pass
         if (source := self.source(model)) is None:
             source = self.unset
         value = load(self.hint, source)
