@@ -17,7 +17,7 @@ from control.ca import files
 from control.ca.certificates import CertificateError, server_names
 from control.config import ConfigError
 from control.member.joining import has_log
-from installer import agent, member, preflight, release, services, system, units
+from installer import agent, member, preflight, release, rollback, services, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout, prepare_environment, run
 from installer.settings import Settings, check_not_reserved
@@ -70,6 +70,8 @@ def prepare(host: Host, request: Request) -> None:
 
 
 def _activate(host: Host, request: Request) -> None:
+    if (current := release.in_use(host)) and current.name != request.release:
+        rollback.save(host, current)
     host.remove(host.layout.upgrade_journal)
     release.activate(host, host.layout.releases / request.release)
     release.remove_unused(host)

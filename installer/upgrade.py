@@ -1,7 +1,8 @@
 """Switches hosts to another release, one at a time, and switches back if a host does not recover.
 
 The units are written again by the new release's installer, with the flags that they have. That also takes over a host
-that the playbooks of an earlier release have installed.
+that the playbooks of an earlier release have installed. A rollback restores the earlier units instead. It does so before
+it switches the release, so that a reboot in between never starts an older server with newer flags.
 
 A journal keeps the host's earlier state until the switch has succeeded or has been reverted. After a rollback, the
 links `current` and `previous` name the same release. Repeating the rollback therefore changes nothing, even though the
@@ -21,11 +22,12 @@ from typing import Any, Final
 import msgspec
 
 from installer import agent, member, packing, release, services, units
+from installer import rollback as saved
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
 from installer.packing import Release
 from installer.settings import Settings
-from installer.units import AGENT, MEMBER
+from installer.units import AGENT, MEMBER, PODS
 from steersman import Client
 from steersman.clock import SystemClock, parse_time, rfc3339
 from steersman.errors import ApiError
@@ -38,16 +40,21 @@ FIND_CURRENT: Final = (
     f"current=$(cd /etc/systemd/system; cat {MEMBER}.service {AGENT}.service 2>/dev/null | "
     r"sed -n 's,^ExecStart=\(.*\)/bin/steer-.*,\1,p' | head -n 1)"
 )
+INSTALLER_PACKAGE: Final = "lib/*/site-packages/steersman_servers/installer"
+# A host that was rolled back to version 0.2.0 has an installer only in the release that it has left.
+FIND_INSTALLER: Final = (
+    f'{FIND_CURRENT}; for package in "$current"/{INSTALLER_PACKAGE} "${{current%/*}}"/releases/*/{INSTALLER_PACKAGE}; '
+    'do if [ -d "$package" ]; then current=${package%/lib/*}; break; fi; done'
+)
 
 
 class Journal(msgspec.Struct, frozen=True):
-    """An unfinished switch from `origin` to `target`, with the previous release and the units from before it."""
+    """An unfinished switch from `origin` to `target`, with the previous release from before it."""
 
     origin: str
     target: str
     is_rollback: bool
     previous: str
-    units: dict[str, str]
 
 
 def installed_servers(host: Host) -> dict[str, Flags]:
@@ -59,7 +66,7 @@ def installed_servers(host: Host) -> dict[str, Flags]:
 
 
 def has_installer(directory: Path) -> bool:
-    return any(directory.glob("lib/*/site-packages/steersman_servers/installer"))
+    return any(directory.glob(INSTALLER_PACKAGE))
 
 
 def _unfinished(host: Host) -> Journal | None:
@@ -81,13 +88,17 @@ def previous_release(host: Host) -> Path:
 
 
 def _plan(host: Host, servers: dict[str, Flags], target: str, *, rollback: bool) -> Journal:
-    """Continue an interrupted switch. Its release becomes the origin of another upgrade only if it works."""
+    """Continue an interrupted switch, or save the configuration for a new one.
+
+    The release of an interrupted switch becomes the origin of another upgrade only if it works.
+    """
     layout, journal = host.layout, _unfinished(host)
     if journal and journal.is_rollback == rollback and (journal.target == target or not _works(host, servers)):
         return msgspec.structs.replace(journal, target=target)
+    if layout.current.resolve().name != target:
+        saved.save(host, layout.current.resolve())
     previous = layout.previous.resolve().name if layout.previous.exists() else ""
-    texts = {unit: layout.unit(unit).read_text() for unit in servers}
-    return Journal(layout.current.resolve().name, target, rollback, previous, texts)
+    return Journal(layout.current.resolve().name, target, rollback, previous)
 
 
 def _works(host: Host, servers: dict[str, Flags]) -> bool:
@@ -103,18 +114,23 @@ def switch(host: Host, directory: Path, timeout_s: float, *, rollback: bool = Fa
     journal = _plan(host, servers, directory.name, rollback=rollback)
     origin = layout.releases / journal.origin
     before, after = Release.read(origin), Release.read(directory)
-    for unit, flags in servers.items():
+    restores = rollback and origin != directory
+    target_flags = saved.flags_for(directory, servers) if restores else servers
+    for unit, flags in target_flags.items():
         _check_flags(directory, unit, flags)
     with _only_control_host(host, servers.get(MEMBER), timeout_s):
         if origin != directory:
             host.write(layout.upgrade_journal, msgspec.json.encode(journal), mode=0o600)
         try:
+            if restores:
+                saved.restore(host, directory, target_flags)
             if origin == directory and not rollback:
                 _restore_links(host, journal)
             else:
                 release.activate(host, directory, previous=directory if rollback else origin)
-            _write_units(host, servers)
-            _restart(host, servers, timeout_s)
+            if not rollback:
+                _write_units(host, servers)
+            _restart(host, target_flags, timeout_s)
         except InstallError as error:
             if origin == directory:
                 raise
@@ -124,6 +140,8 @@ def switch(host: Host, directory: Path, timeout_s: float, *, rollback: bool = Fa
             except InstallError as second:
                 raise InstallError(f"{error}\nThe rollback to {before} failed too: {second}") from None
             raise InstallError(f"{error}\nThis host was rolled back, and runs {before} again") from None
+        if restores:
+            saved.report_changes(host, origin, target_flags)
         host.remove(layout.upgrade_journal)
     if not rollback:
         release.remove_unused(host)
@@ -140,10 +158,10 @@ def _restore_links(host: Host, journal: Journal) -> None:
 
 def _revert(host: Host, servers: dict[str, Flags], journal: Journal, timeout_s: float) -> None:
     _restore_links(host, journal)
-    for unit, text in journal.units.items():
-        command = units.command_of(text)
-        if command and command[1] == servers.get(unit):  # flags that were changed after an interruption stay
-            host.write(host.layout.unit(unit), text, restart=[unit])
+    origin = host.layout.releases / journal.origin
+    if journal.is_rollback:  # after an interrupted upgrade, flags that were changed since then stay
+        servers = saved.flags_for(origin, servers)
+    saved.restore(host, origin, servers)
     _restart(host, servers, timeout_s)
     host.remove(host.layout.upgrade_journal)
 
@@ -156,7 +174,7 @@ def _check_flags(directory: Path, unit: str, flags: Flags) -> None:
     except InstallError as error:
         reason = str(error).splitlines()[-1].rpartition("` failed: ")[2]
         raise InstallError(
-            f"{program.name} of the new release does not accept this host's flags, so nothing was changed: {reason}. "
+            f"{program.name} of release {directory.name} does not accept this host's flags, so nothing was changed: {reason}. "
             "Remove an unknown flag with `steer cluster init --unset` or `steer cluster join --unset`"
         ) from None
 
@@ -169,6 +187,10 @@ def _write_units(host: Host, servers: dict[str, Flags]) -> None:
             Settings.of(cluster, servers[MEMBER], servers.get(AGENT, Flags()), []).write(host, member.USER)
     if AGENT in servers:
         agent.write_unit(host, servers[AGENT])
+        if (
+            servers[AGENT].get("--cgroup-parent") == units.PODS_CGROUP
+        ):  # for the next boot: a restart would end all pods
+            host.write(host.layout.unit(PODS), units.pods(units.PODS_CGROUP))
 
 
 def _restart(host: Host, servers: dict[str, Flags], timeout_s: float) -> None:
@@ -306,9 +328,11 @@ def over_ssh(
             results.append(unchanged | {"changed": False, "warnings": []})
             continue
         progress(f"{'upgrading' if archive else 'rolling back'} {name}")
-        steer = f'{FIND_CURRENT}; {AS_ROOT} "$current/bin/steer"'
+        steer = f'{FIND_INSTALLER}; {AS_ROOT} "$current/bin/steer"'
         if archive:
             results.append(json.loads(on(name, f"{steer} {upgrade} -", archives[name])))
         else:
             results.append(json.loads(on(name, f"{steer} {upgrade} --rollback")))
+        for warning in results[-1]["warnings"]:
+            progress(f"warning: {name}: {warning}")
     return results

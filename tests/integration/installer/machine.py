@@ -206,7 +206,7 @@ class Machine:
     def _run(self, expected_error: str, name: str, *arguments: str) -> int:
         os.chdir(self.root)
         for target, replacement in {
-            "cli.this_host": self._host,
+            "commands.cluster.this_host": self._host,
             "host.subprocess": SimpleNamespace(run=self._program, DEVNULL=None),
             "release.PROGRAMS_DIRECTORY": self.root / "bin",
             "system.MODULES_FILE": self.root / "modules",

@@ -21,6 +21,7 @@ INIT = f"init --name {NAME} --address {ADDRESS}"
 JOIN = f"join {OTHERS['second']} --name {NAME} --address {ADDRESS} --token-file token"
 UNINSTALL = "uninstall --yes --keep-volumes -o json"
 ROLLBACK = "upgrade --rollback"
+NEW_FLAGS = f"{INIT} --node-flag=--pod-max-pids=5000 --control-flag=--snapshot-interval=1h"
 FIRST_RESTART = "kill at systemctl restart #1"
 
 
@@ -44,6 +45,11 @@ def first_of_three(machine: Machine) -> None:
 def upgraded(machine: Machine) -> None:
     first_of_three(machine)
     machine.steer("upgrade v2.tgz")
+
+
+def reconfigured(machine: Machine) -> None:
+    upgraded(machine)
+    machine.steer(NEW_FLAGS)
 
 
 def stop_member(machine: Machine, *, lose_data: bool = False) -> None:
@@ -88,7 +94,7 @@ def state(machine: Machine) -> object:
         pytest.param(add_other_members, f"{JOIN} --control", id="join-control"),
         pytest.param(upgraded, "upgrade v3.tgz", id="upgrade"),
         pytest.param(upgraded, "upgrade broken.tgz", id="failing-upgrade"),
-        pytest.param(upgraded, ROLLBACK, id="rollback"),
+        pytest.param(reconfigured, ROLLBACK, id="rollback"),
         pytest.param(first_of_three, UNINSTALL, id="uninstall"),
         pytest.param(lambda machine: machine.steer(INIT), UNINSTALL, id="uninstall-last"),
     ],
@@ -217,3 +223,44 @@ def test_uninstalling_a_replaced_host_leaves_its_successor_of_the_same_name_alon
         model.cluster.register_node("127.0.0.14")
     machine.steer(UNINSTALL)
     assert machine.read().cluster == model.cluster
+
+
+def configuration(machine: Machine) -> dict[str, str]:
+    paths = (*machine.layout.units.iterdir(), *machine.layout.pki.glob("join-*.json"))
+    return {path.name: path.read_text() for path in paths}
+
+
+@pytest.mark.parametrize("point", ["", FIRST_RESTART])
+def test_a_rollback_restores_the_flags_and_files_of_the_earlier_release(machine: Machine, point: str) -> None:
+    first_of_three(machine)
+    machine.steer(INIT)
+    unit = machine.layout.unit(AGENT)
+    unit.write_text(unit.read_text().replace("OOMScoreAdjust=-999", "OOMScoreAdjust=-900"))
+    before = configuration(machine)
+    machine.steer("upgrade v2.tgz", interrupt=point)
+    machine.steer("upgrade v2.tgz")
+    machine.steer(NEW_FLAGS)
+    if point:
+        machine.steer(ROLLBACK, interrupt=point)
+    assert "undoes your changes to --pod-max-pids" in machine.steer(ROLLBACK).output
+    assert configuration(machine) == before
+    machine.steer(ROLLBACK)
+    assert configuration(machine) == before
+
+
+def test_a_failed_rollback_keeps_the_newer_flags(machine: Machine) -> None:
+    reconfigured(machine)
+    before = configuration(machine)
+    machine.steer(ROLLBACK, interrupt=FIRST_RESTART)
+    failed = machine.steer(ROLLBACK, interrupt="fail at systemctl restart #1", status=None)
+    assert "the rollback failed" in failed.output
+    assert (releases(machine), configuration(machine)) == (("v2", "v1"), before)
+
+
+def test_a_rollback_does_not_turn_encryption_off(machine: Machine) -> None:
+    upgraded(machine)
+    machine.steer(f"{NEW_FLAGS} --control-flag=--encrypt-pod-traffic")
+    machine.steer(ROLLBACK)
+    for name in (f"{MEMBER}.service", "join-member.json"):
+        assert "--encrypt-pod-traffic" in configuration(machine)[name]
+        assert "--snapshot-interval" not in configuration(machine)[name]
