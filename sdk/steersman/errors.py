@@ -16,9 +16,11 @@ import grpc.aio
 from google.protobuf import any_pb2
 from google.rpc import status_pb2
 
+from steersman import _skew
 from steersman.v1 import objects_pb2 as pb
 
 DETAILS_KEY = "grpc-status-details-bin"  # gRPC's standard trailer for a google.rpc.Status
+_UNKNOWN_METHOD = "Method not found!"  # from gRPC itself; a proxy's HTTP 404 has the same code
 
 # reason -> (HTTP code, gRPC code). A reason that is not listed goes by its HTTP code.
 REASONS: dict[str, tuple[int, grpc.StatusCode]] = {
@@ -186,6 +188,8 @@ class ApiError(Exception):
                         return cls.from_proto(status)
         code = error.code()
         reason = _REASON_OF_GRPC.get(code, "InternalError")
+        if code is grpc.StatusCode.UNIMPLEMENTED and error.details() == _UNKNOWN_METHOD:
+            return cls(reason, _skew.needs_upgrade("this request"))
         return cls(reason, error.details() or code.name, retry_after=1 if reason == "ServiceUnavailable" else 0)
 
 

@@ -182,6 +182,11 @@ class ClusterRegistry:
     def put_manifest(self, image: Reference, media_type: str, data: bytes, target: str = "") -> None:
         """Upload a manifest. If the target is a tag, the tag then refers to this manifest. Raises ApiError."""
         with _as_api_error():
+            if namespaces.namespace_of(self.stored_name(image)):
+                with self._api.request("GET", "", "version") as response:
+                    version = json.loads(response.read(_MAX_LIST_BYTES))["gitVersion"]
+                if problem := namespaces.version_problem(version):
+                    raise ApiError("MethodNotAllowed", problem)
             self._client.put_manifest(self._repository(image), target or image.target, media_type, data)
 
     def remove(self, image: Reference) -> None:

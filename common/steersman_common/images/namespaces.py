@@ -13,6 +13,7 @@ import re
 from dataclasses import replace
 from typing import Final
 
+from steersman._skew import needs_upgrade
 from steersman_common.images.reference import ImageNameError, Reference, parse
 
 SUFFIX: Final = ".ns.steersman.internal"
@@ -20,6 +21,11 @@ GROUP: Final = "steersman.io"  # with RESOURCE: what roles grant access to. The 
 RESOURCE: Final = "images"
 
 _ENCODED_PORT = re.compile(r"^([^/]+)__(\d+)/")  # a repository's path cannot contain a colon
+
+
+def version_problem(git_version: str) -> str:
+    """Why a member with this `gitVersion` must not store a namespace's image: it would make the image cluster-wide."""
+    return needs_upgrade("the images of namespaces") if re.search(r"\+steersman\.0\.[12]\.", git_version) else ""
 
 
 def prefix(namespace: str) -> str:

@@ -9,7 +9,9 @@ from collections.abc import (
     Sequence,
 )
 
+from steersman import _skew
 from steersman._client.base import ClientBase
+from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S, GrpcTransport
 from steersman.v1 import cluster_pb2, scheduling_pb2
 from steersman.v1 import objects_pb2 as pb
@@ -77,7 +79,12 @@ class Cluster(ClientBase):
         request = cluster_pb2.CreateJoinTokenRequest(
             ttl_seconds=ttl_seconds, uses=uses, description=description, control=control
         )
-        return await self.transport.unary("Cluster", "CreateJoinToken", request, timeout=timeout, idempotent=False)
+        token: cluster_pb2.JoinToken = await self.transport.unary(
+            "Cluster", "CreateJoinToken", request, timeout=timeout, idempotent=False
+        )
+        if control and not token.control:
+            raise ApiError("MethodNotAllowed", _skew.needs_upgrade("tokens for control hosts"))
+        return token
 
     async def offers(self, scheduler: str, *, wait_s: int = 20) -> scheduling_pb2.OffersResponse:
         """For a custom scheduler: wait for its pending pods, and return them with the nodes' free capacity."""

@@ -6,7 +6,7 @@ import hashlib
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 import yaml
@@ -99,7 +99,7 @@ def add(
         bindings = [_binding(name, await _role_kind(client, role, namespace), role, namespace) for role in roles]
         if bindings:
             await client.apply(bindings, dry_run=True, check=True)  # fail before anything is issued
-        issued = await _call(client, "AddUser", request, idempotent=no_certificate)
+        issued = await client.transport.unary("Cluster", "AddUser", request, idempotent=no_certificate)
         if bindings:
             await client.apply(bindings, check=True)
         return issued, bindings, await _bindings_if_allowed(client)
@@ -139,7 +139,9 @@ def list_users(session: Session, output: str) -> None:
     """
 
     async def work(client: AsyncClient) -> tuple[Sequence[pb.User], list[Document]]:
-        return (await _call(client, "ListUsers", pb.ListUsersRequest())).users, await _bindings(client)
+        return (await client.transport.unary("Cluster", "ListUsers", pb.ListUsersRequest())).users, await _bindings(
+            client
+        )
 
     recorded, bindings = session.run(work)
     bound = {
@@ -187,7 +189,7 @@ def revoke(session: Session, name: str, only: Path | None, keep: Path | None, ou
         request.keep_pem = _certificate_in(keep)
 
     async def work(client: AsyncClient) -> tuple[list[str], list[str]]:
-        known = (await _call(client, "RevokeUser", request)).known
+        known = (await client.transport.unary("Cluster", "RevokeUser", request)).known
         if only or keep:
             return [], []
         bindings = _granted(await _bindings_if_allowed(client), name, ())
@@ -210,15 +212,6 @@ def revoke(session: Session, name: str, only: Path | None, keep: Path | None, ou
     print_line(f"user/{name}{' certificate' if only else ' other certificates' if keep else ''} revoked")
     for label in deleted:
         print_line(f"{label} deleted")
-
-
-async def _call(client: AsyncClient, method: str, request: Any, *, idempotent: bool = True) -> Any:
-    try:
-        return await client.transport.unary("Cluster", method, request, idempotent=idempotent)
-    except ApiError as error:
-        if "Method not found" not in error.message:
-            raise
-        raise click.ClickException("this cluster cannot manage users: upgrade all of its members") from None
 
 
 def _certificate_in(path: Path) -> bytes:

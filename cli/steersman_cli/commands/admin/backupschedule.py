@@ -16,7 +16,6 @@ from google.protobuf.message import Message
 from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
-from steersman.errors import ApiError
 from steersman.texts import read_text
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.framework.durations import DURATION
@@ -201,14 +200,9 @@ def _read(path: Path | None) -> str:
 
 
 async def _call(client: AsyncClient, method: str, request: Message | None = None) -> pb.BackupScheduleStatus:
-    try:
-        status: pb.BackupScheduleStatus = await client.transport.unary(
-            "Cluster", method, request or pb.BackupScheduleRequest(), timeout=CALL_TIMEOUT_S
-        )
-    except ApiError as error:
-        if error.reason == "MethodNotAllowed":
-            raise click.ClickException("a member's version has no scheduled backups: upgrade the cluster") from None
-        raise
+    status: pb.BackupScheduleStatus = await client.transport.unary(
+        "Cluster", method, request or pb.BackupScheduleRequest(), timeout=CALL_TIMEOUT_S
+    )
     return status
 
 

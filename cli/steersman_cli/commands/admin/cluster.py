@@ -156,8 +156,6 @@ def create(session: Session, ttl: str, uses: int, description: str, control: boo
         issued = await client.create_join_token(
             ttl_seconds=ttl_seconds, uses=uses, description=description, control=control
         )
-        if control and not issued.control:
-            raise click.ClickException("the cluster's release has no tokens for control hosts: upgrade it first")
         return issued, await client.cluster_status()
 
     issued, answer = session.run(work)

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Final
 
 import click
-import msgspec
 
 from steersman import config as configuration
 from steersman.client import AsyncClient
@@ -26,7 +25,6 @@ from steersman_cli.framework.session import Session, label_of
 from steersman_common.terminal import printable
 
 TIMEOUT_S: Final = 90.0
-OLD_MEMBER: Final = "the member runs an older version, which does not simulate it"
 ACTION_TEXTS: Final = {
     "change": "reverted",
     "create": "recreated",
@@ -69,10 +67,6 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
         async def work(client: AsyncClient) -> Undoing:
             change = pb.ChangeName(revision=revision) if revision else await change_named(session, client, what)
             moment = await client.moment()
-            if not (moment.simulates_undo or confirm or dry_run):
-                plan = await client.undo(change, dry_run=True)
-                if any(step.action == "delete" for step in plan.steps) and not _has_conflicts(plan):
-                    return msgspec.structs.replace(plan, confirmation=CONFIRM_ALL, forecast_error=OLD_MEMBER)
             started_at = 0 if dry_run or what[0].isdecimal() else _started_at(marker, moment.revision)
             return await client.undo(
                 change,
