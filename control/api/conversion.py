@@ -18,6 +18,7 @@ import msgspec
 
 from control import registry
 from control.registry import Resource
+from control.registry.versions import PureConversion
 from control.store.interface import Event, EventBatch, KeyValue
 
 Document = dict[str, Any]
@@ -109,9 +110,10 @@ async def convert_version(document: Document, source: Resource, target: Resource
 async def is_stored(resource: Resource, document: Document, current: KeyValue) -> bool:
     """Return whether the store already holds an unchanged document in the current storage version.
 
-    An object in an older version must be rewritten even by an update that changes nothing.
+    An object in an older version must be rewritten even by an update that changes nothing. A built-in kind has only
+    one storage version, and converting it back can lose details, such as the order of an autoscaler's metrics.
     """
-    if resource.conversion is None:
+    if resource.conversion is None or isinstance(resource.conversion, PureConversion):
         return True
     converted = await resource.conversion.to_storage(registry.copy(document))
     stored = registry.decode_stored(current.value)

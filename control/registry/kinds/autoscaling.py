@@ -413,7 +413,7 @@ def from_v1(document: Document) -> Document:
     spec, status = document.setdefault("spec", {}), document.get("status", {})
     annotations = dict(document["metadata"].get("annotations", {}))
     decoded = {name.removeprefix(ALPHA): _parsed(annotations.pop(name, "")) for name in _ANNOTATIONS}
-    metrics = _converted(decoded["metrics"], lambda metric: _metric_from_v1(metric, is_status=False))
+    metrics = _metrics_from_v1(decoded["metrics"], is_status=False)
     percent = spec.pop("targetCPUUtilizationPercentage", None)
     if percent is not None:
         metrics.insert(0, _cpu_metric(percent))
@@ -426,7 +426,7 @@ def from_v1(document: Document) -> Document:
             for key, value in behavior.items()
             if key in ("ScaleUp", "ScaleDown") and value
         }
-    current = _converted(decoded["current-metrics"], lambda metric: _metric_from_v1(metric, is_status=True))
+    current = _metrics_from_v1(decoded["current-metrics"], is_status=True)
     current_percent = status.pop("currentCPUUtilizationPercentage", None)
     if current_percent is not None:
         current.insert(
@@ -458,14 +458,14 @@ def _parsed(text: str) -> Any:
         return None
 
 
-def _converted(metrics: Any, convert: Callable[[Document], Document]) -> list[Document]:
-    if not isinstance(metrics, list):
-        return []
-    return [
-        convert(m)
-        for m in metrics
-        if isinstance(m, dict) and isinstance(m.get(METRICS.get(str(m.get("type")), "")), dict)
-    ]
+def _metrics_from_v1(metrics: Any, *, is_status: bool) -> list[Document]:
+    converted = []
+    for metric in metrics if isinstance(metrics, list) else ():
+        if is_status and metric == {"type": ""}:  # it could not be measured
+            converted.append(metric)
+        elif isinstance(metric, dict) and isinstance(metric.get(METRICS.get(str(metric.get("type")), "")), dict):
+            converted.append(_metric_from_v1(metric, is_status=is_status))
+    return converted
 
 
 def _upper_first(name: str) -> str:
