@@ -52,9 +52,15 @@ def find() -> Path:
     if bundled:
         with bundled.open("rb") as file:
             digest = hashlib.file_digest(file, "sha256").hexdigest()
-        if digest not in SHA256:
-            raise OSError(f"{bundled} is not the program of {REQUIREMENT} (its SHA-256 is {digest}): {advice}")
-        return bundled
+        if digest in SHA256:
+            return bundled
+        mismatch = f"{bundled} is not the program of {REQUIREMENT} (its SHA-256 is {digest})"
+        offline = (
+            "If you trust that file, you can instead copy it to another directory on your PATH, which needs no network"
+        )
+        if not versions:
+            raise OSError(f"{mismatch}: {advice}. {offline}")
+        print(f"Warning: {mismatch}, and is not used. {offline}", file=sys.stderr)
     if not versions:
         raise FileNotFoundError(f"it is missing: {advice}")
     newest = max(versions, key=versions.__getitem__)
