@@ -16,7 +16,7 @@ class GeneratedBuildHook(BuildHookInterface[Any]):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         root = Path(self.root)
         sdk = runpy.run_path(str(root / "sdk" / "generate.py"))
-        sdk["generate_sdk"](root / "proto", root / "sdk")
+        sdk["generate_sdk"](root, root / "sdk")
         for package in ("control", "node"):
             sdk["generate"](root / "proto", f"{package}/**/*.proto", root)
         (root / "control" / "registry" / "schemas.json.gz").write_bytes(gzip.compress(sdk["schemas"](), mtime=0))

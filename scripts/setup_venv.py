@@ -33,6 +33,8 @@ INPUTS: Final = (
     "pyproject.toml",
     "sdk/pyproject.toml",
     "generate.py",
+    "control/api/pythonpolicies/definition.py",
+    "control/ingress/gateway/definitions.py",
     "monitoring/grafana/dashboards.py",
     "sdk/generate.py",
     "sdk/generate_models.py",

@@ -21,11 +21,19 @@ def schemas() -> bytes:
     return (package / "kubernetes-json-schema" / f"{KUBERNETES_VERSION}-local" / "_definitions.json").read_bytes()
 
 
-def generate_sdk(include: Path, sdk: Path) -> None:
+def built_in_crds(root: Path) -> list[dict[str, Any]]:
+    """Return the CustomResourceDefinitions that every cluster has."""
+    gateway_api = runpy.run_path(str(root / "control/ingress/gateway/definitions.py"))["definitions"]()
+    return [*gateway_api, runpy.run_path(str(root / "control/api/pythonpolicies/definition.py"))["definition"]()]
+
+
+def generate_sdk(root: Path, sdk: Path) -> None:
     """Write the stubs, a copy of their .proto files, and the models into the package below `sdk`."""
+    include = root / "proto"
     generate(include, "steersman/**/*.proto", sdk)
     shutil.copytree(include / "steersman", sdk / "steersman" / "proto" / "steersman", dirs_exist_ok=True)
-    runpy.run_path(str(sdk / "generate_models.py"))["generate_models"](schemas(), sdk / "steersman" / "models")
+    generate_models = runpy.run_path(str(sdk / "generate_models.py"))["generate_models"]
+    generate_models(schemas(), built_in_crds(root), sdk / "steersman" / "models")
 
 
 def moved_module_stubs(sdk: Path) -> dict[str, str]:
@@ -76,9 +84,8 @@ class StubsBuildHook(BuildHookInterface[Any]):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         here = Path(self.root)
         root = here if (here / "proto").is_dir() else here.parent  # a source archive has its own copies
-        include = root / "proto"
         if self.target_name == "wheel" and version == "standard":
             build_data["force_include"] |= moved_module_stubs(here)
             for part in ("cli", "common"):
                 build_data["force_include"][str(root / part / f"steersman_{part}")] = f"steersman_{part}"
-        generate_sdk(include, here)
+        generate_sdk(root, here)

@@ -1,4 +1,4 @@
-"""Generate the modules of `steersman.models` from Kubernetes' JSON schemas."""
+"""Generate the modules of `steersman.models` from Kubernetes' JSON schemas and the built-in custom kinds."""
 
 from __future__ import annotations
 
@@ -18,14 +18,17 @@ CLUSTER_SCOPED = """
     PriorityClass PriorityLevelConfiguration ResourceSlice RuntimeClass SelfSubjectAccessReview SelfSubjectReview
     SelfSubjectRulesReview ServiceCIDR StorageClass StorageVersionMigration SubjectAccessReview TokenReview
     ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding ValidatingWebhookConfiguration VolumeAttachment
-    VolumeAttributesClass
+    VolumeAttributesClass GatewayClass PythonPolicy
 """
 # If several modules have a class of the same name, the package exports that of the last module in this list.
 PREFERRED = ("admissionregistration_v1", "authentication_v1", "autoscaling_v2", "rbac_v1", "core_v1", "resource_v1")
 TYPES = {"string": "str", "integer": "int", "number": "float", "boolean": "bool"}
 SPECIAL_TYPES = {"Time": "datetime", "MicroTime": "datetime", "Quantity": "str", "IntOrString": "int | str"}
 FORMATS = {"MicroTime": "micro-time", "Quantity": "quantity"}
-HEADER = '''"""Models of {title}. Generated from Kubernetes' schemas; do not edit."""
+META = "#/$defs/io.k8s.apimachinery.pkg.apis.meta.v1"
+# A CustomResourceDefinition repeats these standard types, because its schema cannot have references.
+STANDARD_TYPES = {"conditions": f"{META}.Condition", "selector": f"{META}.LabelSelector"}
+HEADER = '''"""Models of {title}. Generated from the API's schemas; do not edit."""
 from __future__ import annotations
 from datetime import datetime
 from typing import Any
@@ -45,9 +48,11 @@ METADATA_PROPERTIES = '''
 '''
 
 
-def generate_models(schemas: bytes, out: Path) -> None:
+def generate_models(schemas: bytes, crds: list[dict[str, Any]], out: Path) -> None:
     """Write one module for each API group and version to `out`, and the index of their classes."""
     definitions = json.loads(schemas)["$defs"]
+    for crd in crds:
+        add_custom_kind(crd["spec"], definitions)
     modules: dict[str, list[str]] = defaultdict(list)
     for full_name in select(definitions):
         modules[locate(full_name)[0]].extend(class_lines(full_name, definitions))
@@ -65,6 +70,38 @@ def generate_models(schemas: bytes, out: Path) -> None:
     (out / "_index.pyi").write_text(
         "".join(f"from {module} import {name} as {name}\n" for name, module in index.items())
     )
+
+
+def add_custom_kind(spec: dict[str, Any], definitions: dict[str, Any]) -> None:
+    """Add the storage version of a CustomResourceDefinition to `definitions`."""
+    group, kind = spec["group"], spec["names"]["kind"]
+    (version,) = (version for version in spec["versions"] if version["storage"])
+    type_meta = {"x-kubernetes-group-version-kind": [{"group": group, "version": version["name"]}]}
+    full_name = f"{group.partition('.')[0]}.{version['name']}.{kind}"
+    extract_structs(version["schema"]["openAPIV3Schema"] | type_meta, full_name, definitions)
+
+
+def extract_structs(
+    schema: dict[str, Any], full_name: str, definitions: dict[str, Any], key: str = ""
+) -> dict[str, Any]:
+    """Move a schema's structs to `definitions`, and return the schema with references in their place.
+
+    A struct is named after its path: an item of an HTTPRoute's `spec.rules[].matches` is an HTTPRouteRuleMatch.
+    """
+    if "items" in schema:
+        singular = re.sub(r"(?<=ch|ss)es$|s$", "", full_name)
+        return schema | {"items": extract_structs(schema["items"], singular, definitions, key)}
+    if "properties" not in schema:
+        return schema
+    if key in STANDARD_TYPES:
+        return {"$ref": STANDARD_TYPES[key]}
+    prefix = full_name.removesuffix("Spec")
+    properties = {
+        name: extract_structs(child, prefix + name[0].upper() + name[1:], definitions, name)
+        for name, child in schema["properties"].items()
+    }
+    definitions[full_name] = schema | {"properties": properties}
+    return {"$ref": f"#/$defs/{full_name}"}
 
 
 def select(definitions: dict[str, Any]) -> list[str]:
@@ -90,7 +127,8 @@ def class_lines(full_name: str, definitions: dict[str, Any]) -> Iterator[str]:
         api_version = "{group}/{version}".format(**definition["x-kubernetes-group-version-kind"][0]).lstrip("/")
         base = f"Resource, api_version={api_version!r}, namespaced={name not in CLUSTER_SCOPED.split()}"
         base += ", plural='endpoints'" if name == "Endpoints" else ""
-        del properties["apiVersion"], properties["kind"], properties["metadata"]
+        for inherited in ("apiVersion", "kind", "metadata"):
+            properties.pop(inherited, None)
     yield f"\n\nclass {name}({base}):\n    {docstring(definition.get('description', name))}\n"
     for key, schema in properties.items():
         hint, description = annotation(schema, definitions), schema.get("description", "")
@@ -125,7 +163,8 @@ def annotation(schema: dict[str, Any], definitions: dict[str, Any]) -> str:
 
 def snake_case(key: str) -> str:
     """Convert a JSON name: podIPs becomes pod_ips, and from becomes from_."""
-    words = re.findall(r"[A-Z]{2,}s$|[A-Z]+\d*(?![a-z])|[A-Z]?[a-z]+\d*", key.replace("APIV3", "ApiV3"))
+    key = key.replace("APIV3", "ApiV3").replace("MiB", "Mib")
+    words = re.findall(r"[A-Z]{2,}s$|[A-Z]+\d*(?![a-z])|[A-Z]?[a-z]+\d*", key)
     name = "_".join(words).lower()
     return f"{name}_" if keyword.iskeyword(name) or name in TYPES.values() else name
 

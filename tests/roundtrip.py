@@ -58,8 +58,6 @@ async def _write_back(client: AsyncClient, cls: Any, name: str, namespace: str) 
     read_every_field(obj)
     assert _content(obj.to_dict()) == _content(document), f"reading as {cls} changed the object"
     obj = await client.update(obj)
-    if cls.API_VERSION == "autoscaling/v1":  # the server's conversion to v2 can count as a write
-        document["metadata"]["resourceVersion"] = obj.metadata.resource_version
     assert _content(obj.to_dict()) == _content(document), f"writing {cls} changed the object"
     labels = document["metadata"]["labels"] = obj.metadata.labels | {"changed": "yes"}
     if isinstance(obj, models.Model):
@@ -89,7 +87,10 @@ async def main(directory: Path, files: list[str]) -> bool:
                 kind, name = f"{stored['apiVersion']}/{stored['kind']}", stored["metadata"].get("name", "")
                 await client.get(kind, name)
             except ApiError as error:
-                counts[f"not stored ({error.reason})"] += 1
+                reason = "needs a conversion webhook" if "conversion webhook for" in error.message else error.reason
+                counts["failed" if reason == "InternalError" else f"not stored ({reason})"] += 1
+                if error.reason == "InternalError":
+                    print(f"{document['kind']} {document['metadata'].get('name')}: {error}", flush=True)
                 continue
             try:
                 await check_round_trip(client, stored)

@@ -9,7 +9,8 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from control.ingress.gateway.views import API_VERSION, GROUP, KINDS, GatewayObject
+from control.ingress.gateway.definitions import GROUP
+from control.ingress.gateway.views import API_VERSION, KINDS, GatewayObject
 from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.watchdog.cache import GuardedCache

@@ -33,6 +33,7 @@ NOT_BUILT = (
     "docs",
     "tests",
     "core_v1.py",
+    "gateway_v1.py",
     "_index.pyi",
 )
 
@@ -106,6 +107,7 @@ def test_the_wheel_has_what_a_lab_needs(wheels: dict[str, ZipFile]) -> None:
 def test_both_wheels_have_the_models_and_the_proto_files(wheels: dict[str, ZipFile]) -> None:
     expected = {
         "steersman/models/core_v1.py",
+        "steersman/models/gateway_v1.py",
         "steersman/models/_index.pyi",
         "steersman/proto/steersman/v1/objects.proto",
     }

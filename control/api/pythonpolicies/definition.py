@@ -1,5 +1,7 @@
 """The kind PythonPolicy. Permission to write it gives control over all writes; of the default roles only cluster-admin
 has it.
+
+The build runs this module to generate the SDK's model, so it may import only the standard library.
 """
 
 from __future__ import annotations

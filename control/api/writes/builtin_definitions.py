@@ -14,8 +14,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from control.ingress.gateway.definitions import CLASS
-from control.ingress.gateway.views import GROUP
+from control.ingress.gateway.definitions import CLASS, GROUP
 from control.registry import Resource
 from control.registry.custom.definitions import DEFINITIONS
 from control.store.interface import Store

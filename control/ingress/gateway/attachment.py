@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from control.ingress.gateway.definitions import GROUP
 from control.ingress.gateway.listeners import Labels, ListenerState, admits
 from control.ingress.gateway.references import Problem
-from control.ingress.gateway.views import GROUP, AnyRoute, ParentReference, TCPRoute, UDPRoute
+from control.ingress.gateway.views import AnyRoute, ParentReference, TCPRoute, UDPRoute
 from control.ingress.rules import ALL
 
 Owner = tuple[str, str]  # kind and "namespace/name" of a Gateway or ListenerSet

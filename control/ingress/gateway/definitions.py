@@ -4,7 +4,8 @@ They have the names, defaults and bounds of the specification's standard channel
 experimental channel. Definitions that a user installs replace these (`control.api.writes.builtin_definitions`), and are
 never overwritten by them.
 
-The module is long because it is one table of schemas that share their parts.
+The module is long because it is one table of schemas that share their parts. The build runs it to generate the SDK's
+models, so it may import only the standard library.
 """
 
 from __future__ import annotations
@@ -12,10 +13,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from control.ingress.gateway.statuses import CONTROLLER
-from control.ingress.gateway.views import GROUP
-
 Schema = dict[str, Any]
+GROUP: Final = "gateway.networking.k8s.io"
+CONTROLLER: Final = "steersman.io/gateway"
 VERSION: Final = "v1.6.0"
 # the API approval that Kubernetes requires a link to
 APPROVAL: Final = "https://github.com/kubernetes-sigs/gateway-api/pull/4530"

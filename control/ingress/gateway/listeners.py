@@ -12,8 +12,9 @@ from typing import Any, Final
 from control.ingress.claims import Source
 from control.ingress.gateway.addresses import OwnAddress, private_table
 from control.ingress.gateway.conditions import condition
+from control.ingress.gateway.definitions import GROUP
 from control.ingress.gateway.references import Problem, References, resolved
-from control.ingress.gateway.views import GROUP, Gateway, Listener, ListenerSet, RouteNamespaces
+from control.ingress.gateway.views import Gateway, Listener, ListenerSet, RouteNamespaces
 from control.ingress.rules import ALL
 from steersman.selectors import from_label_selector
 from steersman.types.proxy import Chain, ClientValidation, Port

@@ -10,8 +10,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from control.ingress.gateway.conditions import condition
+from control.ingress.gateway.definitions import GROUP
 from control.ingress.gateway.views import (
-    GROUP,
     BackendRef,
     BackendTLSPolicy,
     Condition,

@@ -11,17 +11,16 @@ from typing import Any, Final
 
 from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.conditions import condition, dated, same
+from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from control.ingress.gateway.features import FEATURES, WITH_POOL
 from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.routes import Rules
 from control.ingress.gateway.views import (
-    GROUP,
     BackendTLSPolicy,
     GatewayObject,
     ParentReference,
 )
 
-CONTROLLER: Final = "steersman.io/gateway"
 SHARED_LISTS: Final = ("parents", "ancestors")  # status lists that several controllers write to
 Status = tuple[GatewayObject, dict[str, Any]]
 

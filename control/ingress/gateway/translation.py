@@ -14,11 +14,12 @@ from control.ingress.claims import CERTIFICATE, PASSTHROUGH, ROUTE, Claim, Sourc
 from control.ingress.gateway import gatewaystatus, isolation, portassignment, routes, services
 from control.ingress.gateway.addresses import SHARED_ADDRESS, Addressing, OwnAddress, has_own_address
 from control.ingress.gateway.attachment import Owner, RouteAttachment, attach
+from control.ingress.gateway.definitions import CONTROLLER
 from control.ingress.gateway.isolation import ListenerDomains
 from control.ingress.gateway.listeners import Labels, ListenerState, admits, by_gateway, ordered, validate_listeners
 from control.ingress.gateway.portassignment import Assignment, Claims
 from control.ingress.gateway.references import INVALID_BACKEND, Lookup, Problem, References, by_service
-from control.ingress.gateway.statuses import CONTROLLER, Status, changed, class_status, policy_status, route_status
+from control.ingress.gateway.statuses import Status, changed, class_status, policy_status, route_status
 from control.ingress.gateway.views import (
     AnyRoute,
     BackendTLSPolicy,

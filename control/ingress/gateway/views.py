@@ -6,10 +6,10 @@ from typing import Any, ClassVar
 
 from msgspec import field
 
+from control.ingress.gateway.definitions import GROUP
 from steersman.types import KubeObject, View
 from steersman.types.meta import LabelSelector
 
-GROUP = "gateway.networking.k8s.io"
 API_VERSION = f"{GROUP}/v1"
 Condition = dict[str, Any]
 

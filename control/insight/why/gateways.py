@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from control.ingress.gateway.addresses import SHARED_ADDRESS
+from control.ingress.gateway.definitions import CONTROLLER, GROUP
 from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
-from control.ingress.gateway.statuses import CONTROLLER
 from control.insight.why import requests, services
 from control.insight.why.explanation import Explanation, Grade, conditions_of
 from control.insight.why.view import View
@@ -15,7 +15,6 @@ from steersman.answers import Finding
 from steersman_common.inspections import Url
 
 Document = dict[str, Any]
-GROUP: Final = "gateway.networking.k8s.io"
 GATEWAY: Final = f"{GROUP}/v1/Gateway"
 MAX_LISTENERS: Final = 8  # whose ports and certificates are checked
 

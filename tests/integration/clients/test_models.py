@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from control.registry import REGISTRY
 from steersman import ApiError, Cache, types
 from steersman import models as m
+from steersman.models.events_v1 import Event
 from tests.integration.clients.conftest import sdk_client
-from tests.integration.conformance.test_every_kind import EXAMPLES, example_of
+from tests.integration.conformance.test_every_kind import EXAMPLES, VOLUME, example_of
 from tests.roundtrip import check_round_trip
 
 CONTAINERS = [{"name": "web", "image": "web:1", "command": ["serve"]}, {"name": "proxy", "image": "proxy:1"}]
@@ -47,6 +48,37 @@ async def test_every_kind_survives_a_round_trip(client, pod):
             client, await client.create({"apiVersion": version, "kind": kind, "metadata": {"name": name}, **example})
         )
         await client.delete(f"{version}/{kind}", name)
+
+
+async def test_the_kinds_without_a_conformance_example_survive_a_round_trip(client):
+    now, service = datetime.now(UTC), {"group": "", "kind": "Service", "name": "web"}
+    listeners = [{"name": "http", "port": 80, "protocol": "HTTP"}]
+    route = {"rules": [{"backendRefs": [{"name": "web", "port": 80}]}]}
+    specs = {
+        **dict.fromkeys((m.HTTPRoute, m.GRPCRoute, m.TLSRoute, m.TCPRoute, m.UDPRoute), route),
+        m.GatewayClass: m.GatewayClassSpec(controller_name="example.com/other"),
+        m.Gateway: {"gatewayClassName": "other", "listeners": listeners},
+        m.ListenerSet: {"parentRef": {"name": "other"}, "listeners": listeners},
+        m.ReferenceGrant: {"from": [{"group": "", "kind": "Pod", "namespace": "other"}], "to": [service]},
+        m.BackendTLSPolicy: {
+            "targetRefs": [service],
+            "validation": {"hostname": "web", "wellKnownCACertificates": "System"},
+        },
+        m.PythonPolicy: m.PythonPolicySpec(source="", functions=[], memory_mib=64),
+        m.APIService: {"group": "trip.example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1},
+        m.TrashedVolume: {
+            "volumeUID": "1",
+            "expirationTime": "2999-01-01T00:00:00Z",
+            "volume": {"metadata": {"name": "a"}, "spec": VOLUME},
+        },
+    }
+    event = Event(event_time=now, type="Normal", action="Test", reason="Tested")
+    event.reporting_controller, event.reporting_instance = "example.com/test", "test"
+    event.regarding.namespace = client.namespace
+    for obj in (event, *(cls(spec=spec) for cls, spec in specs.items())):
+        obj.metadata.name = "v1.trip.example.com"
+        await check_round_trip(client, (await client.create(obj)).to_dict())
+        await client.delete(type(obj), obj.name)
 
 
 @pytest.mark.parametrize("cls", [types.Pod, m.Pod], ids=["view", "model"])

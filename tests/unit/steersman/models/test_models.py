@@ -12,6 +12,8 @@ from importlib import import_module
 
 import pytest
 
+from control.api.pythonpolicies.definition import definition
+from control.ingress.gateway.definitions import definitions
 from control.registry import REGISTRY
 from steersman import models as m
 from steersman.models._fields import split
@@ -53,6 +55,20 @@ def test_every_served_kind_has_a_complete_model():
         )
         assert_covers(model, resource.schema, seen)
     assert len(seen) > 400
+
+
+def field_paths(schema, path=""):
+    children = schema.get("items", schema).get("properties", {})
+    return {path}.union(*(field_paths(child, f"{path}.{key}") for key, child in children.items()))
+
+
+def test_every_built_in_custom_kind_has_a_complete_model():
+    for served in (crd["spec"] for crd in (*definitions(), definition())):
+        derived = getattr(m, served["names"]["kind"]).crd()["spec"]
+        assert (derived["group"], derived["scope"]) == (served["group"], served["scope"])
+        assert derived["names"].items() <= served["names"].items()
+        expected, actual = (field_paths(spec["versions"][0]["schema"]["openAPIV3Schema"]) for spec in (served, derived))
+        assert actual == expected | {".apiVersion", ".kind", ".metadata"}
 
 
 def test_groups_are_imported_on_first_use():
