@@ -52,7 +52,7 @@ def _module(public_name: str) -> Iterator[tuple[str, str]]:
         if is_part and name not in getattr(module, "__all__", ()):
             continue
         source = value.__module__ if is_part and public_name == "steersman.client" else home
-        if public_name == "steersman.controller":  # it only exports the names of its private modules
+        if public_name in ("steersman.controller", "steersman.models"):  # they export the names of private modules
             source = value.__module__
         yield key, _description(value, source)
         if inspect.isclass(value) and value.__module__ == source:

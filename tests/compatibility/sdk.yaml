@@ -639,9 +639,26 @@ steersman.mesh.is_table: (name)
 steersman.mesh.mode: '(service, labels)'
 steersman.mesh.table: '(service, port, consumer='''')'
 steersman.models: module
-steersman.models.Model: steersman.models._model.Model
-steersman.models.Resource: steersman.models._base.Resource
-steersman.models.field: steersman.models._fields.field
+steersman.models.Model: class (**values)
+steersman.models.Model.__contains__: (key)
+steersman.models.Model.__getitem__: (key)
+steersman.models.Model.__iter__: value
+steersman.models.Model.copy: ()
+steersman.models.Model.decode: (data)
+steersman.models.Model.decode_all: (data)
+steersman.models.Model.encode: ()
+steersman.models.Model.from_dict: (document)
+steersman.models.Model.to_dict: ()
+steersman.models.Resource: class Model (**values)
+steersman.models.Resource.crd: ()
+steersman.models.Resource.deleting: property
+steersman.models.Resource.from_dict: (document)
+steersman.models.Resource.key: property
+steersman.models.Resource.metadata: value
+steersman.models.Resource.name: property
+steersman.models.Resource.namespace: property
+steersman.models.Resource.uid: property
+steersman.models.field: '(*, default=None, name='''', required=False, column='''', **schema)'
 steersman.networkpolicies: module
 steersman.networkpolicies.Block: 'class (cidr, excepted=())'
 steersman.networkpolicies.Block.holds: (address)

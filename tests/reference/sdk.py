@@ -10,7 +10,9 @@ import textwrap
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 
+from steersman import controller, models
 from steersman._moved import DEPRECATED, MOVED, RENAMED
 from tests.reference.blocking import client_methods
 from tests.reference.markdown import code_block, code_list, link_to_heading, prose, summary, table
@@ -21,7 +23,7 @@ SDK = Path(__file__).resolve().parents[2] / "sdk"
 MAIN_MODULES = tuple(
     f"steersman.{name}"
     for name in (
-        *("client", "sync", "cache", "errors", "config", "streams", "quantity", "selectors"),
+        *("client", "sync", "models", "cache", "errors", "config", "streams", "quantity", "selectors"),
         *("controller", "policies", "testing", "simulation", "answers", "traces", "undoing"),
     )
 )
@@ -36,7 +38,8 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 def blocks() -> Iterator[str]:
     modules = dict(_public_modules())
     _add_client_parts(modules["steersman.client"])
-    modules["steersman.controller"] = _exports("steersman.controller")
+    modules["steersman.controller"] = _exports(controller, controller.__all__)
+    modules["steersman.models"] = _exports(models, ["Model", "Resource", "field"])
     types = [name for name in modules if name.startswith(TYPES)]
     described = [*MAIN_MODULES, *types]
     yield "## Modules"
@@ -59,10 +62,9 @@ def _add_client_parts(module: ast.Module) -> None:
     module.body += [node for node in results.body if isinstance(node, ast.ClassDef)]
 
 
-def _exports(name: str) -> ast.Module:
-    """Return a package's source, followed by the definitions that it exports."""
-    package = import_module(name)
-    return ast.parse("\n".join(map(inspect.getsource, (package, *(getattr(package, key) for key in package.__all__)))))
+def _exports(package: ModuleType, names: list[str]) -> ast.Module:
+    """Return a package's source, followed by the definitions of some names that it exports."""
+    return ast.parse("\n".join(map(inspect.getsource, (package, *(getattr(package, name) for name in names)))))
 
 
 def _public_modules() -> Iterator[tuple[str, ast.Module]]:
