@@ -22,7 +22,7 @@ from steersman_common.durations import parse_duration
 EMBEDDED: Final = "embedded"
 BOOTSTRAP_PORT_OFFSET: Final = 2  # node bootstrap is served this far above the gRPC port (node.proto)
 
-# A watcher whose connection broke resumes from history, and lists everything again otherwise.
+# A disconnected watcher resumes from the history. If the history is too short, it must list everything again.
 MIN_HISTORY_S: Final = 60.0
 MIN_HISTORY_BYTES: Final = 1 << 20  # for the same reason; the largest object fits
 

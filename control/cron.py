@@ -38,7 +38,7 @@ NAMED: Final = {
 }
 CHANGED: Final = "steersman.io/schedule-changed"  # annotation of a CronJob: when its schedule or zone last changed
 LINE_LIMIT: Final = 1024  # characters; a line that lists every number of every field has 400
-SEARCH_YEARS: Final = 5  # a line that matches no time within them (30 February) never matches
+SEARCH_YEARS: Final = 5  # a schedule without a run in this time, such as 30 February, never runs
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class Schedule:
             if start == since:
                 return None
             span *= 2
-        if self.every:  # its times are counted from the last one
+        if self.every:  # `@every` counts from the previous run
             run_time = self.after(since)
             assert run_time is not None
             return run_time + dt.timedelta(seconds=(now - run_time).total_seconds() // self.every * self.every)

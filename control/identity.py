@@ -22,7 +22,7 @@ AUTHENTICATED: Final = "system:authenticated"
 ANONYMOUS: Final = "system:anonymous"
 UNAUTHENTICATED: Final = "system:unauthenticated"
 ACCOUNTS: Final = "system:serviceaccounts"  # all service accounts; with ":NAMESPACE", those of one namespace
-ACCOUNT_PREFIX: Final = "system:serviceaccount:"  # of the user name that a service account's tokens bear
+ACCOUNT_PREFIX: Final = "system:serviceaccount:"  # the prefix of service accounts' usernames
 CREDENTIAL_ID: Final = "authentication.kubernetes.io/credential-id"  # extra: which certificate or token it was
 MEMBER_PREFIX: Final = "system:member:"
 NODE_PREFIX: Final = "system:node:"
@@ -78,12 +78,12 @@ class Caller(msgspec.Struct, frozen=True):
 
     @property
     def is_member(self) -> bool:
-        """Whether a member of the control plane itself is calling, for itself or (see `via`) for someone."""
+        """Whether the caller is a control plane member. For forwarded calls, see `via`."""
         return MEMBERS in self.groups
 
     @property
     def node(self) -> str:
-        """The node whose agent is calling; empty: none."""
+        """The name of the calling agent's node, or "" if the caller is not an agent."""
         return self.user.removeprefix(NODE_PREFIX) if NODES in self.groups and self.user.startswith(NODE_PREFIX) else ""
 
 

@@ -12,13 +12,13 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 MIB: Final = 1 << 20
-HOST_SHARE: Final = 64  # each may use this fraction of the memory
+HOST_SHARE: Final = 64  # each buffer may use the host's memory divided by this number
 MIN_BYTES: Final = 8 * MIB  # on a host with 512 MiB; the history then covers the whole life of a few hundred pods
 MAX_BYTES: Final = 64 * MIB  # from 4 GiB on
 
 
 def buffer_bytes(memory: int) -> int:
-    """The limit for each of them on a host with this much memory."""
+    """Return the size limit of each buffer on a host with `memory` bytes."""
     return max(MIN_BYTES, min(MAX_BYTES, memory // HOST_SHARE))
 
 

@@ -13,13 +13,13 @@ from weakref import WeakKeyDictionary
 
 from steersman.clock import Clock, SystemClock
 
-SLICE_S: Final = 0.005  # of the event loop, for one task in one turn
+SLICE_S: Final = 0.005  # how long a task may run in one turn of the event loop
 
 _waiting: WeakKeyDictionary[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = WeakKeyDictionary()
 
 
 class TimeSlice:
-    """`await turn.over()` between pieces of work that together may take long."""
+    """Limits how long a task blocks the event loop. Await `over` between the steps of long work."""
 
     def __init__(self, clock: Clock | None = None) -> None:
         self._now = (clock or SystemClock()).monotonic

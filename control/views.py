@@ -1,4 +1,4 @@
-"""Narrow views of objects: what controllers and the scheduler read, and not a field more.
+"""Narrow views of objects, with only the fields that the controllers and the scheduler read.
 
 A leader keeps every pod of the cluster in memory, so a view that skips volumes, probes and environment saves most of
 that memory. Templates stay undecoded (`msgspec.Raw`): a controller that copies a template into a child copies every
@@ -132,7 +132,7 @@ class Pod(core.Pod, frozen=True):
 
     @property
     def silent(self) -> bool:
-        """Whether the pod was ready when its node was last heard from, and counts as not ready for that reason alone."""
+        """Whether the pod counts as not ready only because its node has stopped sending heartbeats."""
         ready, containers = self.condition("Ready"), self.condition("ContainersReady")
         return (
             ready is not None
@@ -143,7 +143,7 @@ class Pod(core.Pod, frozen=True):
 
     @property
     def active(self) -> bool:
-        """Whether the pod counts towards what its controller keeps: not finished, not being deleted."""
+        """Whether the pod counts as a replica: it is neither finished nor terminating."""
         return not self.finished and not self.deleting
 
 
@@ -152,7 +152,7 @@ _last_pod: list[Pod] = []
 
 
 def _share(fresh: View, other: View, fields: tuple[str, ...]) -> None:
-    """Make a new view share those objects of another view that are equal to its own."""
+    """Save memory by replacing field values of `fresh` with the equal objects of `other`."""
     for name in fields:
         value = getattr(other, name)
         if getattr(fresh, name) == value:
@@ -223,7 +223,7 @@ class CronJob(batch.CronJob, frozen=True):
 
 
 class EventAge(KubeObject, frozen=True):
-    """An Event, as far as its expiry needs it."""
+    """The fields of an Event that determine its expiry."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Event"
@@ -238,7 +238,7 @@ class AggregationRule(View, frozen=True):
 
 
 class ClusterRole(KubeObject, frozen=True):
-    """A ClusterRole, as far as its aggregation needs it."""
+    """The fields of a ClusterRole that aggregation needs."""
 
     API_VERSION: ClassVar[str] = "rbac.authorization.k8s.io/v1"
     KIND: ClassVar[str] = "ClusterRole"
@@ -254,7 +254,7 @@ class Bounds(View, frozen=True):
 
 
 class ResourceQuota(KubeObject, frozen=True):
-    """A quota, as far as needed to copy its spec into its status."""
+    """The fields of a ResourceQuota that are needed to copy its spec to its status."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "ResourceQuota"

@@ -47,7 +47,10 @@ def diagnose(
     *,
     encrypted: bool = False,
 ) -> Problem:
-    """`suspects` are the firewalls that can deny packets at the check's hook; `mtu` is that of the `underlay` link."""
+    """Return the cause and the fix of a failed check.
+
+    `suspects` are the firewalls that can deny packets at the check's hook, and `mtu` is the MTU of the `underlay` link.
+    """
     peers = ", ".join(failure.peers)
     if failure.check is Check.MTU:
         cause = f"only small packets reach the pods on {peers}: the network drops packets of {mtu} bytes, the MTU of {underlay}"
@@ -84,7 +87,7 @@ def _unopened(suspect: Suspect, *, managed: bool) -> bool:
 
 
 def _blame(suspects: Sequence[Suspect], allow: str, *, managed: bool) -> tuple[str, str]:
-    """The cause and the fix, as far as the host's firewalls explain a failure."""
+    """Return the cause and the fix that the host's firewalls suggest for a failure."""
     unopened = next((suspect for suspect in suspects if _unopened(suspect, managed=managed)), None)
     if unopened and managed:
         return f"the agent cannot add its rule to {unopened.name} ({unopened.error})", f"allow {allow} there"

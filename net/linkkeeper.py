@@ -40,7 +40,8 @@ from steersman_common.logs import fields
 
 log = logging.getLogger(__name__)
 
-MAX_REPAIR_PASSES = 3  # a repair may undo another (a link that is set up again loses its neighbours); more never helps
+# One repair can undo another: a link that is set up again loses its neighbours. Further passes never help.
+MAX_REPAIR_PASSES = 3
 
 
 class LinkKeeper:
@@ -65,7 +66,7 @@ class LinkKeeper:
         self._cluster = cluster
         self._encryption = encryption
         self._resources = resources
-        self._retained: set[str] | None = None  # link names given to `retain`; None before
+        self._retained: set[str] | None = None  # the link names from `retain`, or None until it is called
         self._detaching: list[Attachment] = []
         self._detach_lock = asyncio.Lock()
 
@@ -121,7 +122,7 @@ class LinkKeeper:
         return tuple(port.name for port in stale)
 
     def _may_be_owned(self, port: Port) -> bool:
-        """Whether a link belongs to a pod of an earlier run that is, or may be, alive and not attached again yet."""
+        """Return whether a link may belong to a live pod that has not been reattached since the agent restarted."""
         return self._retained is None or port.name in self._retained
 
     # --- load balancer addresses ---

@@ -54,7 +54,7 @@ NamedPort = tuple[str, str]  # protocol, name
 
 
 class NetworkPolicies:
-    """The desired rules. Each method returns the new ones, by owner."""
+    """Computes the rules that enforce NetworkPolicies. Its methods return the changed rules by owner."""
 
     def __init__(self) -> None:
         self.needs_review = False  # whether open connections may have become forbidden since the last check
@@ -63,7 +63,7 @@ class NetworkPolicies:
         self._sets: dict[str, str] = {}  # definitions, by name
         self._group_sets: dict[Group, str] = {}  # set names
         self._port_sets: dict[NamedPort, str] = {}  # set names
-        self._addresses: dict[str, str] = {}  # of the pods here, by uid
+        self._addresses: dict[str, str] = {}  # the addresses of local pods, by UID
         self._parties: dict[str, Party] = {}  # all pods that are known, by key
         self._proxies: dict[Element, str] = {}  # the addresses of the nodes' proxies in the sets
         self._local: set[str] = set()  # keys of the pods on this node
@@ -211,13 +211,13 @@ class NetworkPolicies:
 
 @dataclass(frozen=True, slots=True)
 class PolicySnapshot:
-    """What is known of policies and pods at one point in time."""
+    """A snapshot of the policies and pods, for checking open connections."""
 
     policies: tuple[ParsedNetworkPolicy, ...]
     parties: Mapping[str, Party]  # by address
     local: frozenset[str]
     labels: Mapping[str, Mapping[str, str]]  # by namespace
-    proxies: frozenset[str] = frozenset()  # their addresses
+    proxies: frozenset[str] = frozenset()  # the proxies' addresses
 
     def forbidden(self, flows: Iterable[Entry]) -> list[Entry]:
         """Return the open connections that would no longer be allowed."""
@@ -226,7 +226,8 @@ class PolicySnapshot:
     def _allows(self, flow: Entry) -> bool:
         _, client, _ = flow.client
         protocol, endpoint, port = flow.endpoint
-        if port == INBOUND and endpoint not in self.parties:  # the mesh carries it: the proxy answers for the pod
+        # The mesh redirected this connection to the proxy, so check its original destination.
+        if port == INBOUND and endpoint not in self.parties:
             protocol, endpoint, port = flow.destination
         source, destination = self.parties.get(client), self.parties.get(endpoint)
         if client == endpoint or protocol not in NUMBERS or (source is None and destination is None):

@@ -83,7 +83,7 @@ class WireGuardKey:
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A link that is the host's own. `local`, `underlay` and `vni` are VXLAN's."""
+    """A link of the host itself. `local`, `underlay` and `vni` apply only to VXLAN."""
 
     name: str
     kind: str
@@ -143,9 +143,9 @@ class Sysctl:
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """An address of the host; always /32, its routes are items of their own.
+    """A /32 address of the host. Its routes are separate items.
 
-    One that is only `listening` has scope host: the kernel answers on it and never picks it as the source of a packet.
+    A `listening` address has scope host: the kernel answers on it, but never chooses it as a source address.
     """
 
     link: str
@@ -287,7 +287,7 @@ def desired(
         Sysctl("bridge/bridge-nf-call-iptables", "0", optional=True),
         # Loose: a packet may arrive on another link than the one that leads back to its source.
         Sysctl(f"ipv4/conf/{BRIDGE}/rp_filter", "2", BRIDGE),
-        # The host's own clients reach its ports at 127.0.0.1 too; `nft` keeps others from coming to it that way.
+        # Lets local clients reach forwarded ports at 127.0.0.1. A rule in `nft` blocks that address for all others.
         Sysctl(f"ipv4/conf/{BRIDGE}/route_localnet", "1", BRIDGE),
         # Connections that one side has closed may go on for an hour, idle ones for a day, as with kube-proxy: the
         # kernel forgets half-closed ones soon.
@@ -361,7 +361,7 @@ def _path_to(peer: Peer, network: str, bridge_ip: str) -> list[Item]:
 def peers_to_compare(
     host: HostNetwork, pod_cidr: str, before: Mapping[str, Peer], after: Mapping[str, Peer]
 ) -> tuple[Mapping[str, Peer], Mapping[str, Peer]]:
-    """The nodes for which `desired` can differ between two states, so that adding one does not cost more with many.
+    """Reduce both states to the changed peers, so that adding a node stays cheap in a large cluster.
 
     Where two claim the same range or address, all nodes are returned, because name order decides which one gets it.
     """

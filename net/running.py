@@ -23,13 +23,14 @@ from steersman_common.logs import fields
 
 log = logging.getLogger(__name__)
 
-RESCAN_S = 30.0  # without a hint; reading 250 pods' links takes some 30 ms: 0.1 % of a core
-SETTLE_S = 0.2  # after a hint: one check for a burst of changes
-MIN_INTERVAL_S = 1.0  # at least, between two checks, however many hints come
+# The check interval without kernel notifications. Reading 250 pods' links takes about 30 ms, or 0.1% of a core.
+RESCAN_S = 30.0
+SETTLE_S = 0.2  # the delay after a notification, so that one check covers a burst of changes
+MIN_INTERVAL_S = 1.0  # the minimum interval between checks
 FORGET_S = 0.5  # the kernel's whole table is walked once for all endpoints that leave together; a SYN repeats after 1 s
 REVIEW_S = 0.05  # until open connections are compared with changed policies
 
-Repair = Callable[..., Awaitable[int]]  # takes `links` and `rules`: what to check
+Repair = Callable[..., Awaitable[int]]  # the arguments `links` and `rules` select the checks
 
 
 class NetworkResources:
@@ -45,7 +46,7 @@ class NetworkResources:
         self.links_thread = NamespaceThread("net-links", host.netns)
         self.rules_thread = NamespaceThread("net-rules", host.netns)
         self.dns: Nameserver | None = None
-        self.settled = False  # whether the first comparison, which sets everything up, is over
+        self.settled = False  # whether the initial setup has finished
         self._watch: DriftWatch | None = None
         self._task: asyncio.Task[None] | None = None
         self._check_links = False

@@ -68,16 +68,16 @@ def probe_addresses(pod_cidr: str) -> tuple[str, str]:
 
 
 class SelfTest:
-    """`thread` and `links` are the pod network's own."""
+    """Runs the self-test. It shares `thread` and `links` with the pod network."""
 
     def __init__(self, host: HostNetwork, pod_cidr: str, thread: NamespaceThread, links: HostLinks) -> None:
         self._host = host
         self._addresses = probe_addresses(pod_cidr)
         self._thread = thread
         self._links = links
-        self._namespaces: list[int] = []  # the probes', as file descriptors
+        self._namespaces: list[int] = []  # file descriptors of the probes' namespaces
         self._bridge: Gateway | None = None  # as it was when the probes were attached
-        self._failed = False  # then the next run gets new probes, in case they were what broke
+        self._failed = False  # after a failure, the next run recreates the probes in case they were the cause
 
     async def run(self, bridge: Gateway, peers: Mapping[str, Peer]) -> Failure | None:
         """Test every path once. Raises NetworkError or OSError when the probes cannot be set up."""
@@ -95,7 +95,7 @@ class SelfTest:
             other_pod = stack.enter_context(await self._socket(second, socket.SOCK_DGRAM, self._addresses[1]))
             for check, sender, receiver in (
                 (Check.NODE_TO_POD, node, pod),
-                (Check.POD_TO_NODE, pod, node),  # as a reply: the host's own ports may well be closed to pods
+                (Check.POD_TO_NODE, pod, node),  # sent as a reply, because the host's own ports may be closed to pods
                 (Check.FORWARDING, pod, other_pod),
                 (Check.FORWARDING, other_pod, pod),
             ):

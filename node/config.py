@@ -34,7 +34,7 @@ class AgentConfig:
     pressure: PressureSettings = field(default_factory=PressureSettings)
     registration: Registration = field(default_factory=Registration)
     default_runtime: str | None = None  # the program that replaces runc; None: chosen by the cgroup version
-    kubelet_port: int = 0  # on which the kubelet API is served; 0: it is not
+    kubelet_port: int = 0  # the port of the kubelet API, or 0 if it is disabled
     envoy_path: Path | None = None  # None: the bundled Envoy
 
     @property

@@ -16,7 +16,7 @@ import msgspec
 from steersman.clock import Clock, nanoseconds, rfc3339
 from steersman.types.core import Pod
 
-CACHE_SIZE = 1_024  # distinct events whose count goes on; a busy node has a few per pod
+CACHE_SIZE = 1_024  # distinct events whose counts are remembered; a busy node has a few per pod
 COMPONENT = "kubelet"  # the name that tools know the node's agent by
 
 

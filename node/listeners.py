@@ -28,7 +28,10 @@ log = logging.getLogger("node")
 
 
 class Listeners:
-    """Removes the flags' values from a command's options. `open` binds the ports, and `run` serves them."""
+    """The agent's listening sockets.
+
+    The constructor removes its flags from `options`. `open` binds the ports, and `run` serves them.
+    """
 
     def __init__(self, options: dict[str, Any]) -> None:
         self._metrics_address = options.pop("metrics_listen")

@@ -367,7 +367,7 @@ async def _run(
         lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )
     serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca))
-    gc.freeze()  # what is loaded by now stays: keep the collector from walking it again and again
+    gc.freeze()  # these objects live until exit, so exclude them from garbage collection
     loop = asyncio.get_running_loop()
     work = asyncio.ensure_future(agent.run())
     renewal = asyncio.ensure_future(

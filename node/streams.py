@@ -46,7 +46,8 @@ log = logging.getLogger(__name__)
 LOG_FRAME_BYTES = 32 << 10  # a WebSocket client receives each frame of a log as one message
 BUFFERED = 1 << 20  # bytes of log read ahead of a slow reader
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
-FIRST_SIZE_S = 0.25  # for a terminal's size to follow the request for it: kubectl sends it at once, some clients never
+# How long to wait for the initial terminal size. kubectl sends it immediately, and some clients never do.
+FIRST_SIZE_S = 0.25
 
 LOOPBACK = ("127.0.0.1", "::1")
 STREAMS: dict[str, Stream | None] = {"": None, "All": None, "Stdout": "stdout", "Stderr": "stderr"}
@@ -106,11 +107,14 @@ def log_attempt(pod: Pod, name: str, state: ContainerLocal | None, *, previous: 
 
 
 class _Peer:
-    """The other side of one stream. One task reads all along: a cancelled read would cancel the whole call."""
+    """The client's side of a stream.
+
+    A dedicated task reads it, because cancelling a read would cancel the whole call.
+    """
 
     def __init__(self, call: Any) -> None:
         self._call = call
-        self._frames = FrameQueue()  # never closed: `gone` tells the end
+        self._frames = FrameQueue()  # never closed, because `gone` signals the end
         self._peeked: Frame | None = None  # looked at, but not received yet
         self.gone = asyncio.Event()  # the other side has ended its half, or the connection broke
         self.reader = asyncio.create_task(self._read())
@@ -144,9 +148,9 @@ class _Peer:
         return None
 
     async def finish(self) -> None:
-        """Nothing more will be sent; wait until the other side has taken everything, or is gone.
+        """Stop sending, and wait until the client has read everything or has disconnected.
 
-        However long that takes: megabytes may still wait for a slow client, and would be lost with the call.
+        There is no timeout, because ending the call would discard data that a slow client has not read yet.
         """
         await self._call.done_writing()
         discarding = asyncio.create_task(self._discard())
@@ -162,7 +166,7 @@ class _Peer:
 
 
 class StreamServer:
-    """Serves the streams of one node. `lookup(namespace, name)` finds a pod that is here."""
+    """Serves the streams of one node. `lookup(namespace, name)` finds a local pod."""
 
     def __init__(
         self,
@@ -362,7 +366,7 @@ class StreamServer:
             ) from error
 
     async def _send_lines(self, path: str, options: LogOptions, request: streams_pb2.LogsRequest, peer: _Peer) -> None:
-        """Send lines as they come: many at once when there are many, each at once when someone follows."""
+        """Send log lines without delay, and batch the lines that are ready together."""
         buffer = bytearray()
         filled, emptied = asyncio.Event(), asyncio.Event()
         ended = False
@@ -417,7 +421,10 @@ async def _cancel(*tasks: asyncio.Task[Any]) -> None:
 
 
 async def _relay(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool = True, stderr: bool = True) -> bool:
-    """Carry bytes both ways until the container's side has ended (True), or the other side is gone (False)."""
+    """Copy data in both directions.
+
+    Return True when the container's output ends, or False if the client disconnects.
+    """
     feeding = asyncio.create_task(_feed(streams, peer))
     draining = asyncio.create_task(_drain(streams, peer, stdout=stdout, stderr=stderr))
     gone = asyncio.create_task(peer.gone.wait())
@@ -453,7 +460,7 @@ async def _drain(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool
 
 
 class _Connection:
-    """A connection to a port, as streams: input goes there, output comes from there. The kernel does the buffering."""
+    """Gives a connection to a pod's port the interface of an attachment. The kernel does the buffering."""
 
     def __init__(self, sock: socket.socket) -> None:
         self._sock = sock

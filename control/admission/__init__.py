@@ -50,7 +50,7 @@ from control.admission.chain import (
 from control.identity import NODE_PREFIX
 from control.registry import Resource
 
-# Each group of steps in their order.
+# The steps of each group run in the order listed.
 MUTATING: Final[tuple[Step, ...]] = (
     noderestriction.admit,
     namespacelifecycle.admit,

@@ -168,7 +168,7 @@ def _without_claim_status(claim: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _token(request: Request, node: str, view: View) -> str | ApiError | None:
-    """A token for an agent is bound to a pod on its node. `request.document` is the TokenRequest."""
+    """Require that an agent's token is bound to a pod on its node. `request.document` is the TokenRequest."""
     if request.operation != CREATE or request.subresource != "token":
         return None
     bound = request.subject.get("spec", {}).get("boundObjectRef") or {}

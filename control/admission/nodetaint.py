@@ -10,7 +10,7 @@ NO_SCHEDULE = "NoSchedule"
 
 
 def admit(request: Request, _view: View) -> ApiError | None:
-    """Taint a new node; the node life cycle controller takes the taint away."""
+    """Add the not-ready taint to a new node. The node lifecycle controller removes it."""
     if request.operation != CREATE or not request.concerns("nodes") or request.subresource:
         return None
     assert request.document is not None

@@ -263,7 +263,7 @@ def _usage_in_quota(
 
 
 def _unspecified(quota: Mapping[str, Any], resource: Resource, document: Mapping[str, Any]) -> str | None:
-    """The resources that a pod must specify for a quota to count it, but does not."""
+    """Describe the requests and limits that a quota requires and the pod lacks, or return None."""
     if resource.qualified != "pods" or not concerns(quota, resource, document):
         return None
     hard, missing = quota["spec"].get("hard", {}), []

@@ -39,7 +39,7 @@ def from_store(error: StoreError) -> ApiError:
                 "and newer are available): list again"
             )
         case FutureRevisionError():
-            # Clients' caches recognize it by its cause, and list again without a revision.
+            # Clients' caches recognize this error by its cause, and list again without a revision.
             cause = Cause("ResourceVersionTooLarge", "Too large resource version")
             return ApiError("Timeout", f"Too large resource version: {error}", causes=(cause,), retry_after=1)
         case StoreFullError(leaderless=True):

@@ -1,4 +1,4 @@
-"""The methods of the object service, one each: `(request, caller) -> response`.
+"""The handlers of the object service. Each has the form `(request, caller) -> response`.
 
 gRPC, REST and the controllers inside a member all come here, so every rule holds for all of them. A refusal is an
 `ApiError`. Writes need the leader. Other members refuse them with ServiceUnavailable, so the gRPC and REST servers

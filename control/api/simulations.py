@@ -72,7 +72,7 @@ class Start(msgspec.Struct, frozen=True):
 class UndoForecast(msgspec.Struct, frozen=True):
     """The outcome of a simulated undo, by store key. It includes objects that the caller may not read."""
 
-    revision: int = 0  # of the state that was copied
+    revision: int = 0  # the revision of the copied state
     errors: dict[str, str] = {}
     removed: list[str] = []
     terminating: list[str] = []  # deleted objects that wait for something outside the simulation

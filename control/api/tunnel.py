@@ -26,7 +26,9 @@ SERVICE_NAME: Final = "kubernetes.io/service-name"  # label of an EndpointSlice
 
 
 class Pump:
-    """Carries bytes between a socket and a stream.
+    """Copies bytes between a socket and a stream.
+
+    Set `head_only` for a HEAD request, because some servers respond with a body that would confuse the reader.
 
     `head_only`: for a response to HEAD, where some servers send a body that would confuse the reader.
     """

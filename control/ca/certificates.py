@@ -32,7 +32,8 @@ CA_LIFE: Final = 3652 * DAY
 MEMBER_LIFE: Final = 365 * DAY
 USER_LIFE: Final = 365 * DAY
 MESH_LIFE: Final = DAY  # agents renew at half of it
-SERVING_LIFE: Final = DAY  # of the kubelet API's certificate, which cannot be revoked; agents renew at half of it
+# The kubelet API's certificate cannot be revoked. Agents renew it at half of its lifetime.
+SERVING_LIFE: Final = DAY
 NODE_LIFE: Final = 7 * DAY  # agents renew at half of it, or after it has expired (`node_keys`)
 BACKDATED: Final = dt.timedelta(minutes=5)  # clocks of hosts may differ by that much
 RSA_MIN_BITS: Final = 2048

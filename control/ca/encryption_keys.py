@@ -60,12 +60,12 @@ def decode(content: bytes, name: str) -> list[EncryptionKey]:
 
 
 def rotated(keys: Sequence[EncryptionKey]) -> list[EncryptionKey]:
-    """The keys with a new one first."""
+    """Return the keys with a new active key in front."""
     return [new_key(), *keys]
 
 
 def without(keys: Sequence[EncryptionKey], identity: str) -> list[EncryptionKey]:
-    """The keys without the given one. Raises CertificateError when it is not there, or is the one that encrypts."""
+    """Return all keys except `identity`. Raises CertificateError if that key is unknown or is the active key."""
     if identity not in (key.id for key in keys):
         raise CertificateError(f"encryption key {identity} not found: the keys are {', '.join(key.id for key in keys)}")
     if keys[0].id == identity:

@@ -51,7 +51,7 @@ def fingerprint(public_key: object) -> str:
 
 
 def refusal(record: KeyRecord | None, node: Node, certificate: x509.Certificate, key: str) -> str:
-    """Why the holder of `key`, who shows an expired `certificate` of the node, gets no new one; "" if it does."""
+    """Return why the holder of `key` may not renew the node's expired `certificate`, or "" if it may."""
     created = parse_time(node.metadata.creation_timestamp)
     replaced = "its certificate was replaced by a newer one"
     if record is not None and record.key == key:
@@ -80,12 +80,15 @@ class NodeKeys:
         return msgspec.json.decode(stored.value, type=KeyRecord) if stored else None
 
     def peek(self, node: str) -> KeyRecord | None:
-        """The record as this member has it, without asking the others."""
+        """Return a node's record from this member's local state, which may be stale."""
         stored = self._store.peek(PREFIX + node)
         return msgspec.json.decode(stored.value, type=KeyRecord) if stored else None
 
     async def issued(self, node: str, certificate: x509.Certificate, *, joined: bool = False, ca: str = "") -> None:
-        """Record a certificate that was just signed; `joined`: for a join token. A failure is only logged."""
+        """Record a newly signed certificate.
+
+        `joined` means that it was issued for a join token. A failure is only logged.
+        """
         before = self.peek(node)
         record = KeyRecord(
             fingerprint(certificate.public_key()),
@@ -106,7 +109,7 @@ class NodeKeys:
             await self.issued(node, certificate)
 
     async def forget_deleted(self, nodes: Collection[str], now: dt.datetime) -> None:
-        """Remove the expired records of all but these nodes. Raises StoreError."""
+        """Remove the expired records of nodes that are not in `nodes`. Raises StoreError."""
         deletions = tuple(
             Delete(stored.key, expect=stored.mod_revision)
             for stored in self._store.present(PREFIX).kvs

@@ -62,7 +62,7 @@ class UserRecord(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True
         return replace(self, blocked=False, revoked_at=now) if self.blocked else self
 
     def with_certificate(self, holder: Caller) -> UserRecord:
-        """The record with the certificate of `holder` among the valid ones."""
+        """Return a copy of the record that lists the certificate of `holder` as valid."""
         assert holder.certificate is not None
         added = IssuedCertificate(holder.certificate.key, holder.named_groups, holder.certificate.not_after)
         return replace(self, certificates=(*(other for other in self.certificates if other.key != added.key), added))
@@ -100,7 +100,7 @@ class UserRecords:
         self._store = store
 
     def peek(self, name: str) -> UserRecord | None:
-        """A record as this member has it, without asking the others."""
+        """Return a record from this member's local state, which may be stale."""
         stored = self._store.peek(PREFIX + name)
         return _decoder.decode(stored.value) if stored else None
 
@@ -110,7 +110,7 @@ class UserRecords:
         return record is not None and record.revokes(caller.certificate)
 
     def users(self) -> dict[str, UserRecord]:
-        """The records of all but nodes, by name."""
+        """Return the users' records by name. Nodes' records are excluded."""
         return {
             stored.key.removeprefix(PREFIX): _decoder.decode(stored.value)
             for stored in self._store.present(PREFIX).kvs
@@ -118,7 +118,7 @@ class UserRecords:
         }
 
     async def change(self, name: str, changed: Callable[[UserRecord], UserRecord], actor: str) -> None:
-        """Replace a record by a function of it, on the leader. Raises StoreError."""
+        """Replace a record with `changed(record)`. Call this on the leader. Raises StoreError."""
         for _ in range(MAX_CONFLICT_RETRIES):
             stored = await self._store.get(PREFIX + name)
             record = changed(_decoder.decode(stored.value) if stored else UserRecord())

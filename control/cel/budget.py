@@ -25,7 +25,7 @@ def spend(frame: list[Any], steps: int) -> None:
 
 
 def charge(frame: list[Any], *values: Any) -> None:
-    """Pay for going through the top level of these values. Raises CostError."""
+    """Charge the budget for iterating over the top level of these values. Raises CostError."""
     steps = 1
     for value in values:
         kind = type(value)
@@ -39,7 +39,7 @@ def charge(frame: list[Any], *values: Any) -> None:
 
 
 def charge_nested(frame: list[Any], *values: Any) -> None:
-    """Pay for going through these values and everything in them. Raises CostError."""
+    """Charge the budget for traversing these values recursively. Raises CostError."""
     waiting = list(values)
     while waiting:
         value = waiting.pop()
@@ -58,7 +58,7 @@ def charge_nested(frame: list[Any], *values: Any) -> None:
 
 
 def compare(frame: list[Any], left: Any, right: Any) -> bool:
-    """CEL's equality, paying for the parts that are compared. Raises CostError."""
+    """Test CEL equality, and charge the budget for the compared parts. Raises CostError."""
     kind = type(left)
     if kind is not type(right):
         return equal(left, right)

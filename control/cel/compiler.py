@@ -101,7 +101,7 @@ class Program:
         try:
             result = self.code(frame)
             if result is not True and result is not False:
-                charge_nested(frame, result)  # the caller will go through it
+                charge_nested(frame, result)  # the caller will traverse the result
             return result
         except EvaluationError:
             raise

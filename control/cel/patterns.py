@@ -14,7 +14,7 @@ from control.cel.values import EvaluationError
 
 CACHED_PATTERNS: Final = 4096
 CACHED_INSTRUCTIONS: Final = 4_000_000  # about 100 MB at most; the patterns of a typical CRD have a thousand
-REFUSED_SIZE: Final = 500_000  # instructions that RE2 has compiled when it gives a pattern up as too large
+REFUSED_SIZE: Final = 500_000  # the instructions that RE2 compiles before it rejects a pattern as too large
 
 
 class _Cache:

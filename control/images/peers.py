@@ -21,7 +21,7 @@ from control.images.contents import ContentError, Contents
 log = logging.getLogger("control.images")
 
 CONTENTS_PATH: Final = "/v2/_contents/"  # + digest: a GET returns the contents, for members
-COPIES_PATH: Final = "/v2/_copies"  # a POST has a member copy contents from the one that asks
+COPIES_PATH: Final = "/v2/_copies"  # a POST asks a member to copy blobs from the calling member
 CONNECT_S: Final = 3.0
 READ_TIMEOUT_S: Final = 20.0  # a member that sends nothing for this long is given up on
 

@@ -42,7 +42,7 @@ from steersman.types.proxy import (
 HTTP, HTTPS = "http-80", "https-443"  # the tables of the two ports
 HTTP_PORT, HTTPS_PORT = 80, 443
 PORTS: Final = {HTTP_PORT: "http", HTTPS_PORT: "tls"}  # the protocol of each port
-ROUTE_LIMIT: Final = 20_000  # of one Ingress
+ROUTE_LIMIT: Final = 20_000  # per Ingress
 NO_HOSTS: Final = frozenset[str]()
 NEVER, WITH_CERTIFICATE, ALWAYS = range(3)  # when plain requests are redirected to HTTPS
 FORWARDED_AS_PLAIN: Final = TextMatch(name="x-forwarded-proto", value="http")

@@ -225,7 +225,8 @@ class Ownership:
     def _violates_reservation(self, claim: Claim) -> bool:
         if not claim.tables[0].startswith("http"):  # TCP and UDP have no hosts
             return False
-        if claim.kind == PASSTHROUGH and claim.domain.startswith("*"):  # it cannot leave out the hosts that it covers
+        # A wildcard passthrough cannot exclude individual hosts.
+        if claim.kind == PASSTHROUGH and claim.domain.startswith("*"):
             covered = (domain for domain in self._reserved if claim.domain in covering(domain))
             if not all(self._may_use(claim, domain) for domain in covered):
                 return True

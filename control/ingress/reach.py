@@ -34,7 +34,7 @@ from steersman_common.networkpolicies import EGRESS, INGRESS, Block, Group, Pars
 MAX_ALIASES: Final = 4  # ExternalName Services that name each other
 # [POD.]SERVICE.NAMESPACE[.svc[.DOMAIN]], as a pod's resolver would complete it
 CLUSTER_NAME: Final = re.compile(r"(?:([-\w]+)\.)??([-\w]+)\.([-\w]+)(\.svc(\.cluster\.local)?\.?)?", re.ASCII)
-NO_ADDRESS: Final = "0.0.0.0"  # of a pod that does not exist yet
+NO_ADDRESS: Final = "0.0.0.0"  # a placeholder for a pod that does not exist yet
 
 
 class UnreachableError(Exception):
@@ -192,7 +192,7 @@ class Reach:
         if service is None:
             return replace(backend, service=key) if name[4] else None
         port = backend.port
-        if service.spec.cluster_ip == "None":  # the name resolves to the pods, so the port is theirs
+        if service.spec.cluster_ip == "None":  # a headless Service resolves to its pods, so this is a target port
             port = next((str(entry.port) for entry in service.spec.ports if str(entry.target_port) == port), port)
         return replace(backend, service=key, port=port, hostname=name[1] or "")
 

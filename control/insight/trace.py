@@ -104,7 +104,10 @@ def trace(view: View, change: Change, subject: str = "") -> Trace:
 
 
 def _uids(view: View, key: str) -> set[str] | None:
-    """The UIDs that a namespaced object has had. None for other keys: a change to a node concerns others' pods."""
+    """Return the UIDs that a namespaced object has had.
+
+    Return None for other keys, because a change to a node affects pods that the node does not own.
+    """
     place = view.place_of(key) if key else None
     if place is None or not place[1]:
         return None
@@ -112,7 +115,7 @@ def _uids(view: View, key: str) -> set[str] | None:
 
 
 def _belongs(creation: PastWrite, owners: set[str]) -> bool:
-    """Whether a new object is one of the owners or is owned by one. It then becomes an owner too."""
+    """Return whether a new object is in `owners` or has an owner there. If so, add its UID to `owners`."""
     metadata = KubeObject.decode(creation.kv.value).metadata
     if any(owner.uid in owners for owner in metadata.owner_references):
         owners.add(metadata.uid)

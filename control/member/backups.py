@@ -46,7 +46,7 @@ class SnapshotFile(NamedTuple):
 
 
 def snapshot_files(directory: Path) -> list[SnapshotFile]:
-    """The scheduled snapshots in a directory, oldest first. Files with other names are the user's."""
+    """Return the scheduled snapshots in a directory, oldest first. Other files belong to the user and are ignored."""
     return sorted(
         SnapshotFile(int(match[1]), dt.datetime.strptime(match[2], TIME_FORMAT), path)  # noqa: DTZ007 - it has %z
         for path in directory.glob("*.snapshot")

@@ -17,7 +17,8 @@ from steersman.clock import Clock
 
 log = logging.getLogger("control.certificate")
 
-LOOK_EVERY_S: Final = 60.0  # between checks of its age; short, because timers stand still while a machine is suspended
+# The interval between checks of the certificate's age. It is short, because timers stop while a machine is suspended.
+LOOK_EVERY_S: Final = 60.0
 
 
 class ServingCertificate:
@@ -40,7 +41,10 @@ class ServingCertificate:
         )
 
     async def keep(self, renewed: Callable[[], None]) -> None:
-        """Renew it in time, until cancelled; `renewed` makes servers present the new one at the next handshake."""
+        """Renew the certificate at half of its lifetime, until cancelled.
+
+        `renewed` makes the servers present the new certificate at the next handshake.
+        """
         pki = self._pki
         while True:
             pem = pki.read(pki.certificate)

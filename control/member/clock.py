@@ -24,7 +24,7 @@ from steersman.clock import Clock
 log = logging.getLogger("control.clock")
 
 STEP_S: Final = 2.0  # a harmless step, such as time daemons occasionally make
-DRIFT: Final = 0.001  # seconds a second: twice the fastest that kernels slew a clock
+DRIFT: Final = 0.001  # in seconds per second: twice the fastest rate at which kernels slew a clock
 CHECK_INTERVAL_S: Final = 0.05  # between reads of the system clock; hundreds of writes share one read
 # Long enough to correct a mistake. Certificates and tokens tolerate a skew of five minutes.
 ACCEPT_JUMP_AFTER_S: Final = 300.0
@@ -47,10 +47,10 @@ class SteadyClock:
         self._offset, self._checked_at = self._read_source()
         # the offset and the uptime of a jump that is not accepted yet
         self._pending_jump: tuple[float, float] | None = None
-        self.ahead = 0.0  # how far the machine's clock is ahead of this one while it is not followed
+        self.ahead = 0.0  # the size in seconds of a clock jump that has not been accepted yet
 
     def show(self, registry: CollectorRegistry) -> None:
-        """Expose its metrics."""
+        """Register the clock's metrics."""
         name, description = (
             "steersman_clock_jump_seconds",
             "Size of a system clock jump that has not been accepted yet, in seconds.",

@@ -1,4 +1,4 @@
-"""What the session service needs to know about the other members."""
+"""Gives the session service the addresses of the other members, and channels to them."""
 
 from __future__ import annotations
 

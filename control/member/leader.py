@@ -1,4 +1,4 @@
-"""What only the leader runs: node sessions, the controllers, the scheduler, and the upkeep of built-in objects."""
+"""The leader's tasks: node sessions, the controllers, the scheduler, and the maintenance of built-in objects."""
 
 from __future__ import annotations
 

@@ -450,7 +450,7 @@ class Member:
         if self._rest is not None:
             self._rest.reload()
 
-    # --- what the parts need of each other ---
+    # --- callbacks between components ---
 
     def _backup_scheduler(self) -> Scheduler:
         from control.member.backupschedule.scheduler import BackupScheduler  # noqa: PLC0415 - only with a schedule

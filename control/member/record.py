@@ -25,7 +25,10 @@ class MemberRecord(msgspec.Struct, frozen=True):
 
 
 def read(pki: PkiFolder, name: str) -> MemberRecord | None:
-    """None if this member has never run with this directory, which may be a copy of another's. Raises ConfigError."""
+    """Return this member's record, or None if it has never run with this directory.
+
+    The directory may be a copy with another member's record. Raises ConfigError.
+    """
     try:
         record = msgspec.json.decode(pki.membership.read_bytes(), type=MemberRecord)
     except FileNotFoundError:
@@ -36,7 +39,7 @@ def read(pki: PkiFolder, name: str) -> MemberRecord | None:
 
 
 async def write(config: MemberConfig, members: Members) -> None:
-    """A failure is only logged: a read-only PKI directory must not stop the member."""
+    """Save the record. A failure is only logged, because a read-only PKI directory must not stop the member."""
     addresses = members.grpc_addresses() or config.join  # a joining member may not have received the membership yet
     if config.store != EMBEDDED or not addresses:
         return

@@ -1,4 +1,4 @@
-"""Where a member keeps its state, according to its flags: in the embedded store, on Raft, or on an etcd."""
+"""Creates the storage backend that a member's flags select: the embedded Raft store, or an external etcd."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def backend(
     registry: CollectorRegistry,
     cipher: ValueCipher,
 ) -> Backend:
-    """The store, not started; its metrics go into `registry`."""
+    """Create the store without starting it, and register its metrics in `registry`."""
     budget = Budget(age_s=config.history_age_s, bytes=config.history_bytes)
     if config.store == EMBEDDED:
 

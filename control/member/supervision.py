@@ -19,7 +19,7 @@ Part = Callable[[], Awaitable[None]]
 
 
 async def supervise(name: str, part: Part) -> None:
-    """Run a part until cancelled; start it again when it fails."""
+    """Run a task until cancelled, and restart it whenever it fails or exits."""
     while True:
         try:
             await part()
@@ -27,7 +27,7 @@ async def supervise(name: str, part: Part) -> None:
         except asyncio.CancelledError:
             if is_cancelled():
                 raise
-            log.warning("%s was cancelled unexpectedly: restarting it", name)  # as gRPC does
+            log.warning("%s was cancelled unexpectedly: restarting it", name)  # gRPC can cause this
         except (ApiError, StoreError) as error:
             log.info("%s: %s: retrying", name, error)
         except Exception:

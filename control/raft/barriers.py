@@ -27,7 +27,7 @@ class Barriers:
         self._metrics = metrics
         self._waiting: list[asyncio.Future[int]] = []
         self._asking: list[asyncio.Future[int]] = []
-        self._asked = False  # the request for `_asking` is on its way
+        self._asked = False  # the request for `_asking` is in flight
         self._age = 0
         self._confirmed: list[tuple[int, list[asyncio.Future[int]]]] = []
 
@@ -54,7 +54,7 @@ class Barriers:
             self._asked = core.read_index(self._context)
 
     def tick(self) -> None:
-        """Let a tick pass; a request that is too old is sent again."""
+        """Advance the timer by one tick, and mark a request that has timed out for resending."""
         self._age += 1
         if self._asked and self._age >= ASK_AGAIN_TICKS:
             self._asked = False

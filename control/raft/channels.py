@@ -44,10 +44,10 @@ def channel_credentials(tls: TlsFiles) -> grpc.ChannelCredentials:
 
 
 def server_credentials(tls: TlsFiles) -> grpc.ServerCredentials:
-    """Read the files of a server, again at every connection; clients must show a certificate.
+    """Return server credentials that require a client certificate, and reload their files for each connection.
 
-    gRPC is given a configuration only when it has changed: each replaces what other handshakes may be using at
-    that moment, in other threads, and gRPC has been seen to crash on that.
+    gRPC gets a new configuration only if the files have changed. Handshakes in other threads may still use the old
+    configuration, and replacing it has been seen to crash gRPC.
     """
 
     def read() -> tuple[bytes, bytes, bytes]:
@@ -75,10 +75,10 @@ def server_credentials(tls: TlsFiles) -> grpc.ServerCredentials:
 
 
 def reason_of(error: BaseException) -> str:
-    """Say why a call ended; whatever it was, the connection is tried again.
+    """Describe why a call ended. The caller reconnects in every case.
 
-    A call that gRPC cancelled raises CancelledError in the task that awaits it. Only when the task itself is being
-    cancelled does that mean "stop": then it is raised again.
+    A call that gRPC cancelled raises CancelledError in the task that awaits it. That error is re-raised only if the
+    task itself is being cancelled.
     """
     if isinstance(error, asyncio.CancelledError) and is_cancelled():
         raise error

@@ -20,7 +20,7 @@ CAUGHT_UP_ENTRIES: Final = 1_000  # a successor with at most this lag catches up
 
 
 class Peers(Protocol):
-    """What is known of the other members; see `transport`."""
+    """The reachability and the reported problems of the other members. See `transport`."""
 
     def reachable(self, name: str) -> bool: ...
     def problem(self, name: str) -> str: ...

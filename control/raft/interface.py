@@ -37,10 +37,10 @@ class StateMachine(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LeaderState:
-    """Who leads, as this member knows it.
+    """The current leader, according to this member.
 
-    `is_self` turns true only when this member has applied everything that was committed before its term, so that
-    what it reads locally then is as new as any acknowledged write of earlier leaders.
+    `is_self` becomes true only after this member has applied all entries committed before its term. Local reads then
+    include every write that earlier leaders acknowledged.
     """
 
     leader: str  # name; empty: none known
@@ -55,7 +55,7 @@ class MemberStatus:
     name: str
     address: str
     role: str  # "leader", "follower", "candidate", "learner"
-    match: int  # last log index known to be durable there; 0 when not known (only the leader knows)
+    match: int  # the member's last durable log index, or 0 if unknown; only the leader knows it
     reachable: bool
     problem: str = ""  # the problem that the member reported, if any
 
@@ -76,7 +76,7 @@ class RaftStatus:
     snapshot_index: int
     members: tuple[MemberStatus, ...]
     problem: str = ""  # e.g. "disk full: cannot reserve 16 MiB in /var/lib/…"; empty: none
-    membership_committed: bool = True  # otherwise the last change of the members may still be undone
+    membership_committed: bool = True  # if false, the last membership change may still be rolled back
     last_term: int = 0  # of the entry at last_index
 
 
@@ -85,7 +85,7 @@ class RaftError(Exception):
 
 
 class NotLeaderError(RaftError):
-    """The member asked does not lead, or stopped leading while the proposal was under way."""
+    """The member is not the leader, or lost leadership while the proposal was in flight."""
 
     def __init__(self, message: str, *, leader: str = "", uncertain: bool = False) -> None:
         super().__init__(message)
@@ -146,9 +146,11 @@ class RaftConfig:
     max_uncommitted_bytes: int = 64 * MIB  # proposals beyond are refused with BusyError: memory is finite
     max_entry_bytes: int = 8 * MIB  # a single proposal
 
-    snapshot_entries: int = 100_000  # applied since the last snapshot: replaying so many at start takes a second or two
-    snapshot_bytes: int = 64 * MIB  # likewise by size: bounds the disk and the memory that the log takes
-    trailing_entries: int = 5_000  # kept behind a snapshot so that a member that was away shortly needs no snapshot
+    # The entries between snapshots. Replaying them at startup takes a second or two.
+    snapshot_entries: int = 100_000
+    snapshot_bytes: int = 64 * MIB  # the bytes between snapshots, which bound the log's disk and memory usage
+    # The entries to keep after a snapshot, so that a member can catch up from the log after a short outage.
+    trailing_entries: int = 5_000
     trailing_bytes: int = 8 * MIB
     # A segment of the log on disk is reserved in advance: a full disk shows at rotation, not in the middle of a write.
     segment_bytes: int = 16 * MIB

@@ -1,4 +1,4 @@
-"""The log as the core sees it: entries in memory, and how far they are durable, committed and handed out for applying.
+"""The in-memory Raft log, with the indexes up to which it is durable, committed and applied.
 
     compacted |  offset  < entries ................................ last
               |                applied <= commit        stable <= last
@@ -8,8 +8,8 @@
 - `commit`: a majority has them on disk; they never change. May run ahead of `stable` on this member.
 - `applied`: handed out to the state machine. Never beyond min(commit, stable).
 
-Entries in memory are the price for never waiting for the disk when a follower asks for old ones; the snapshot policy of
-the node bounds them.
+Entries stay in memory, so that sending old entries to a follower never waits for the disk. The node's snapshot policy
+limits their number.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from control.raft.messages import Entry, SnapshotMeta, size
 
 
 class LostEntriesError(Exception):
-    """The leader says that this member holds entries which it does not: its disk lost what it had acknowledged."""
+    """The disk has lost entries that the member had acknowledged to the leader."""
 
 
 class Log:
@@ -79,7 +79,7 @@ class Log:
         self.stable = min(self.stable, index - 1)
 
     def find_conflict(self, entries: Sequence[Entry]) -> int | None:
-        """Position in `entries` of the first that this log does not have; None when it has them all."""
+        """Return the position of the first of `entries` that this log lacks, or None if it has them all."""
         for position, entry in enumerate(entries):
             if self.term(entry.index) != entry.term:
                 return position
@@ -124,7 +124,7 @@ class Log:
             self.stable = index
 
     def take_committed(self, max_bytes: int) -> tuple[Entry, ...]:
-        """Hand out the next entries to apply."""
+        """Return the next entries to apply, and mark them as applied."""
         upto = min(self.commit, self.stable)
         if self.applied >= upto:
             return ()

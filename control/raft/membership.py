@@ -41,7 +41,7 @@ def promote(current: Membership, name: str) -> Membership:
 
 
 def remove(current: Membership, name: str) -> Membership:
-    """Take a member out. Raises MembershipError when it is not a member, or the last voter."""
+    """Remove a member. Raises MembershipError if it is unknown or is the last voter."""
     if name not in current:
         raise MembershipError(f"{name} is not a member; members are {', '.join(current.names)}")
     if current.voters == {name}:
@@ -75,7 +75,7 @@ class MembershipHistory:
         return next(membership for since, membership in reversed(self._history) if since <= index)
 
     def append(self, entry: Entry) -> None:
-        """Take note of an entry that was added to the log."""
+        """Record a newly appended log entry if it changes the membership."""
         if entry.kind is EntryKind.MEMBERSHIP and entry.index > self.index:
             self._history.append((entry.index, Membership.decode(entry.data)))
 

@@ -90,7 +90,7 @@ class SnapshotMeta(msgspec.Struct, frozen=True):
 
 
 class VoteRequest(msgspec.Struct, frozen=True):
-    """RequestVote. With `pre`, only a question: would you vote for me in `term`? (§9.6); nobody's term changes."""
+    """RequestVote. With `pre`, it is a pre-vote for `term`, which changes no member's term (§9.6)."""
 
     sender: str
     to: str
@@ -145,7 +145,7 @@ class Heartbeat(msgspec.Struct, frozen=True):
     sender: str
     to: str
     term: int
-    commit: int  # never beyond what the receiver is known to hold
+    commit: int  # at most the receiver's match index
     round: int = 0
 
 
@@ -159,10 +159,11 @@ class HeartbeatResponse(msgspec.Struct, frozen=True):
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True):
-    """The receiver needs entries that the leader has compacted: it gets a snapshot instead.
+    """Sends a snapshot to a follower that needs entries that the leader has compacted.
 
-    From the core the message is an order to stream the newest snapshot at or after `meta`; the receiver's core gets it
-    when the stream has arrived, with `source` saying where it is (a path, bytes: the core does not look).
+    The leader's core emits this message to request streaming of the newest snapshot at or after `meta`. The follower's
+    core receives it when the stream is complete. `source` locates the data, as a path or bytes, and is opaque to the
+    core.
     """
 
     sender: str

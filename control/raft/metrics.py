@@ -16,7 +16,7 @@ COMMIT_BUCKETS_S = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5
 
 
 class RaftMetrics:
-    """What a member exports about its part in the cluster. One per registry."""
+    """A member's Raft metrics. Create one instance per registry."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.leader_changes = Counter(

@@ -1,8 +1,8 @@
 """The transport of a running member: one port, mutual TLS.
 
-Each member keeps one connection to every other and writes batches to it (`peer`); the answers come on the connections
-that the others keep in turn (`servicer`). Snapshots travel in gRPC calls of their own, so that they do not hold up
-heartbeats, and resume where they were cut. A client insists that the server's certificate is valid for the member's name.
+Each member sends batches over its own connection to each peer (`peer`). Responses arrive on the connections that the
+peers opened (`servicer`). Snapshots use separate gRPC calls, so that they do not delay heartbeats, and an interrupted
+transfer resumes. A client verifies the server's certificate against the member's name.
 """
 
 from __future__ import annotations

@@ -108,7 +108,7 @@ class RaftNode:
         # The size of the last snapshot. Larger snapshots are written less often, to keep the cost per write constant.
         self._snapshot_length = 0
         self._snapshotting: asyncio.Task[None] | None = None
-        self._snapshot_not_before = 0  # an applied index: after a failure, do not try again at once
+        self._snapshot_not_before = 0  # the applied index at which a failed snapshot may be retried
         self._recovering: asyncio.Task[None] | None = None
         self._freeing_space: asyncio.Task[None] | None = None
         self._problem = ""
@@ -137,9 +137,7 @@ class RaftNode:
         self._timer = self._loop.call_later(self.config.tick_s, self._tick)
 
     async def stop(self) -> None:
-        """Hand leadership over if held, finish the write under way, close everything. Pending calls get
-        NotLeaderError.
-        """
+        """Transfer leadership, finish the current write, and shut down. Pending calls get NotLeaderError."""
         if self._stopped:
             return
         if self._core is not None and self._core.role is Role.LEADER:
@@ -179,7 +177,7 @@ class RaftNode:
         )
         self._core = Core(config, stored, self._entropy, applied=self._applied)
         if self._core.membership.voters == {self.config.name}:
-            self._core.campaign()  # nobody else could lead: no need to wait
+            self._core.campaign()  # the only voter need not wait for an election timeout
         self._members = None
         self._problem = ""
         self._transport.announce("")
@@ -209,10 +207,10 @@ class RaftNode:
             except (RaftError, TimeoutError) as error:
                 logger.info("stopping without transferring leadership: %s", error)
 
-    # --- what the store calls -------------------------------------------------------------------------------------------
+    # --- interface for the store ----------------------------------------------------------------------------------------
 
     def propose(self, data: bytes) -> asyncio.Future[object]:
-        """Offer an entry; the future has the state machine's result when it is committed and applied here.
+        """Propose an entry. The future resolves to the state machine's result once this member has applied the entry.
 
         Raises, at once or in the future:
             NotLeaderError: this member does not lead (or, `uncertain`, stopped leading: it may still be committed).
@@ -326,9 +324,9 @@ class RaftNode:
         return dict(self._core.membership.addresses) if self._core is not None else {}
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]:
-        """The state as of the last applied entry, for a caller that wants to keep it; see `StateMachine.snapshot`.
+        """Return a snapshot of the state at the last applied entry. See `StateMachine.snapshot`.
 
-        Raises NotLeaderError when this member does not take part.
+        Raises NotLeaderError if this member is stopped or halted.
         """
         core = self._core
         term = core.log.term(self._applied) if core is not None else None
@@ -345,7 +343,7 @@ class RaftNode:
         return core
 
     def status(self) -> RaftStatus:
-        """What this member knows of itself and of the cluster."""
+        """Return this member's status and its view of the cluster."""
         core = self._core
         problem = self._problem or self._space_problem or self._snapshot_problem
         if core is None:
@@ -353,7 +351,7 @@ class RaftNode:
             return RaftStatus(name, "", "stopped", term, leader, 0, self._applied, 0, 0, 0, (), problem)
         return describe(core, self._transport, self._applied, problem)
 
-    # --- what the transport calls ---------------------------------------------------------------------------------------
+    # --- interface for the transport ------------------------------------------------------------------------------------
 
     @property
     def cluster_id(self) -> str:
@@ -397,15 +395,15 @@ class RaftNode:
             self._wake()
 
     async def incoming_size(self, meta: SnapshotMeta) -> int:
-        """How much of a snapshot has arrived in an earlier attempt."""
+        """Return the number of bytes of a snapshot that earlier attempts have received."""
         return await self._snapshot_thread.do(self._wal.snapshots.incoming_size, meta)
 
     async def receive_snapshot(self, meta: SnapshotMeta, offset: int, data: bytes) -> None:
-        """Keep a piece of a snapshot. Raises OSError."""
+        """Store a chunk of an incoming snapshot. Raises OSError."""
         await self._snapshot_thread.do(self._wal.snapshots.receive, meta, offset, data)
 
     async def finish_snapshot(self, message: InstallSnapshot) -> None:
-        """All of a snapshot has arrived. Raises LogDamagedError when it is not what was sent, OSError."""
+        """Verify a fully received snapshot, and pass it to the core. Raises LogDamagedError or OSError."""
         await self._snapshot_thread.do(self._wal.snapshots.check_incoming, message.meta)
         self.receive([message])
 
@@ -520,7 +518,7 @@ class RaftNode:
         self.metrics.saved_entries.inc(len(batch.entries))
         self.metrics.saved_bytes.inc(sum(map(size, batch.entries)))
         if not self._pumping:
-            self._pump()  # at once: somebody waits for what is committed now
+            self._pump()  # immediately, because callers are waiting for the newly committed entries
 
     def _adapt_election_timeout(self, core: Core) -> None:
         """Lengthen the election timeout for a slow disk or CPU. See `disk_latency`."""
@@ -612,7 +610,7 @@ class RaftNode:
         assert term is not None
         meta = SnapshotMeta(self._applied, term, core.history.at(self._applied))
         self._bytes_since_snapshot = 0
-        chunks = self._machine.snapshot()  # a consistent view of now; read by the thread while we go on
+        chunks = self._machine.snapshot()  # a consistent view, which the thread reads while applying continues
         write = partial(self._wal.snapshots.write, meta, chunks)
         return self._loop.create_task(self._snapshot(core, meta, write, trailing_entries))
 
@@ -620,7 +618,7 @@ class RaftNode:
         started = self._clock.monotonic()
         try:
             length = await self._snapshot_thread.do(write)
-        except Exception as error:  # no room, mostly: the log stays longer, nothing is lost
+        except Exception as error:  # usually a full disk; the log keeps growing, and nothing is lost
             self._snapshot_too_large = isinstance(error, OSError) and error.errno in NO_ROOM
             if self._snapshot_too_large and self.on_no_room is not None:
                 self.on_no_room()
@@ -707,7 +705,7 @@ class RaftNode:
     # --- failures ---
 
     def _halt(self, error: Exception) -> None:
-        """Stop taking part; see the module's docstring."""
+        """Stop participating in Raft after an error. See the module's docstring."""
         core = self._core
         if core is None:
             return
@@ -736,7 +734,7 @@ class RaftNode:
                 self._begin(stored)
             except OSError as error:
                 self._problem = explain(error, self._files.describe(""), self.config.segment_bytes)
-            except Exception as error:  # the disk has lost something: nothing that waiting could fix
+            except Exception as error:  # the disk has lost data, so retrying cannot help
                 self._core = None
                 self._problem = explain(error, self._files.describe(""), self.config.segment_bytes)
                 self._transport.announce(self._problem)

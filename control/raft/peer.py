@@ -28,7 +28,7 @@ from steersman_common.logs import fields
 logger = logging.getLogger(__name__)
 
 CONNECT_TIMEOUT_S = 2.0
-WRITE_TIMEOUT_S = 2.0  # a peer that takes nothing for this long has been replaced as leader, or will not be missed
+WRITE_TIMEOUT_S = 2.0  # a peer that reads nothing for this long has already lost leadership, or is not needed
 RECONNECT_MIN_S = 0.05
 RECONNECT_MAX_S = 1.0  # a member that comes back is found within a second
 MAX_QUEUED_MESSAGES = 4096
@@ -41,7 +41,7 @@ WAITING_S = 0.01  # upper limit of that delay, because heartbeats queue behind i
 
 
 class Network(Protocol):
-    """What a peer needs of the transport that it belongs to."""
+    """The part of the transport's interface that a peer uses."""
 
     config: RaftConfig
     tls: TlsFiles
@@ -71,7 +71,7 @@ class Peer:
         self._transport = transport
         self._queue: deque[Message] = deque()
         self._queued_bytes = 0
-        self._waiting = False  # between attempts: what is sent now is dropped
+        self._waiting = False  # true between connection attempts, when messages are dropped
         self._wake = asyncio.Event()
         self._retry = asyncio.Event()
         self._poked = True  # send an initial batch with this member's name and problem
@@ -111,7 +111,7 @@ class Peer:
         self._wake.set()
 
     def hurry(self) -> None:
-        """The member was heard from: try to connect at once."""
+        """Skip the back-off and reconnect now, because a message from the member has arrived."""
         if self._waiting:
             self._retry.set()
 
@@ -187,7 +187,7 @@ class Peer:
 
 
 class _Link(NamedTuple):
-    """A connection; `ended` raises what ended it."""
+    """A connection to a peer. `ended` raises the error that closed it."""
 
     protocol: str
     write: Callable[[pb.Batch], Awaitable[None]]
@@ -247,5 +247,5 @@ def _bytes(message: Message) -> int:
 
 
 def _can_wait(message: Message) -> bool:
-    """Whether nobody waits for a message: it only carries the commit index."""
+    """Return whether a message can be delayed, because it carries only the commit index."""
     return isinstance(message, Append) and not message.entries

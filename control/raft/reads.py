@@ -1,16 +1,17 @@
-"""Reads that wait for a leader to confirm that it still leads (dissertation §6.4).
+"""Queues reads until the leader has confirmed its leadership (dissertation §6.4).
 
-A read may use the leader's commit index once the leader has heard from a majority *after* the read arrived: nobody else
-can have led, and so committed anything newer, before that. Reads share these confirmations. One round is under way at a
-time; what arrives meanwhile waits for the next one. Heartbeats carry the number of the round, so a round whose messages
-were lost is completed by the next regular heartbeat.
+A read may use the leader's commit index once a majority has responded *after* the read arrived. That proves that no
+newer leader had committed anything before the read.
+
+Reads share rounds of confirmation. One round is in flight at a time, and later reads wait for the next round.
+Heartbeats carry the round's number, so the next regular heartbeat completes a round whose messages were lost.
 """
 
 from __future__ import annotations
 
 
 class ReadQueue:
-    """The leader's reads; thrown away with its term."""
+    """The leader's pending reads. They are discarded when its term ends."""
 
     def __init__(self) -> None:
         self.round = 0
@@ -29,7 +30,7 @@ class ReadQueue:
         self.waiting.append((asker, context))
 
     def begin(self, commit: int) -> None:
-        """Start a round for all that wait; they may read at `commit`."""
+        """Start a round for all waiting reads, with `commit` as their read index."""
         self.round += 1
         self._index = commit
         self._confirming, self.waiting = self.waiting, []
@@ -45,6 +46,6 @@ class ReadQueue:
         return name in self._acknowledged
 
     def finish(self) -> tuple[int, list[tuple[str, int]]]:
-        """End the round: the index to read at, and the reads that may use it."""
+        """End the round, and return its read index and its reads."""
         reads, self._confirming = self._confirming, []
         return self._index, reads

@@ -49,7 +49,7 @@ class Servicer(rpc.RaftTransportServicer):
         self._incoming: set[tuple[int, int]] = set()  # snapshots that a call is delivering now
 
     async def serve(self, stream: Stream) -> None:
-        """Take batches until the stream ends (OSError), or its sender is refused."""
+        """Receive batches until the sender is rejected or the stream ends, which raises OSError."""
         names = stream.common_names
         if len(names) != 1 or not names[0].startswith(MEMBER_PREFIX):  # checked before reading any message
             await stream.refuse(
@@ -120,7 +120,7 @@ class Servicer(rpc.RaftTransportServicer):
             await context.abort(refused.code, str(refused))
 
     def _admit(self, names: Sequence[str], sender: str, cluster_id: str) -> None:
-        """Refuse a sender that is not a member, speaks for another, or belongs to another cluster."""
+        """Reject a sender whose certificate does not match its member name, or that belongs to another cluster."""
         if names != [MEMBER_PREFIX + sender]:
             actual = ", ".join(names) or "none"
             raise _RefusedError(

@@ -67,7 +67,7 @@ class SnapshotStore:
         return size
 
     def chunks(self, meta: SnapshotMeta) -> Iterator[bytes]:
-        """The chunks that were written. Raises LogDamagedError as soon as something is wrong."""
+        """Yield a snapshot's chunks. Raises LogDamagedError at the first sign of corruption."""
         return self._chunks(_name("snapshot", meta))
 
     def open(self, meta: SnapshotMeta) -> File:
@@ -75,7 +75,7 @@ class SnapshotStore:
         return self._files.open(_name("snapshot", meta), create=False)
 
     def remove_before(self, meta: SnapshotMeta) -> None:
-        """Remove every older snapshot, and transfers that it makes useless."""
+        """Remove the snapshots and partial transfers that are older than `meta`."""
         for name in self._files.names():
             kind, _, rest = name.partition("-")
             if kind in ("snapshot", "incoming") and rest < _name("", meta)[1:]:
@@ -99,7 +99,7 @@ class SnapshotStore:
         return True
 
     def clean(self) -> None:
-        """Remove what a crash left half-written."""
+        """Remove the partly written snapshots that a crash left behind."""
         for name in self._files.names():
             if name.startswith("writing-"):
                 self._files.remove(name)
@@ -134,7 +134,7 @@ class SnapshotStore:
             file.sync()
 
     def accept(self, meta: SnapshotMeta) -> None:
-        """Make a checked incoming snapshot one of our own, durably."""
+        """Durably rename a verified incoming snapshot to its final name."""
         self._files.rename(_name("incoming", meta), _name("snapshot", meta))
         self._files.sync_folder()
 

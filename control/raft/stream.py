@@ -30,13 +30,13 @@ logger = logging.getLogger(__name__)
 GREETING: Final = b"steersman-raft/1\n"
 LENGTH_BYTES: Final = 4
 IDLE_TIMEOUT_S: Final = 4  # counted in timer ticks, so that a pause of this process does not time out the peer
-HANDSHAKE_S: Final = 10.0  # for a client to get through greeting and handshake
-LINGER_S: Final = 2.0  # for a client to read why it is refused
+HANDSHAKE_S: Final = 10.0  # the timeout for a client's greeting and TLS handshake
+LINGER_S: Final = 2.0  # the time that a rejected client gets to read the reason
 CHUNK_BYTES: Final = 256 << 10
 
 
 class NotGreetedError(ConnectionError):
-    """The other end hung up on the greeting: it speaks gRPC only."""
+    """The peer closed the connection after the greeting, because it supports only gRPC."""
 
 
 class Stream:
@@ -67,7 +67,7 @@ class Stream:
             raise ConnectionError("the connection was closed") from None
 
     async def write(self, message: bytes) -> None:
-        """Send a message; waits while the other end is far behind. Raises OSError."""
+        """Send a message, and wait while the send buffer is full. Raises OSError."""
         if self._writer.is_closing():
             raise self._reader.exception() or ConnectionError("the connection was closed")
         self._send(message)
@@ -75,14 +75,14 @@ class Stream:
 
     async def refuse(self, reason: str) -> None:
         """Send the reason for a refusal and wait for the peer to close, because a reset would discard unread data."""
-        with suppress(OSError):  # TimeoutError is one
+        with suppress(OSError):  # includes TimeoutError
             async with asyncio.timeout(LINGER_S):
                 await self.write(reason.encode())
                 while await self._reader.read(CHUNK_BYTES):
                     pass
 
     def close(self) -> None:
-        """Hang up; what is on its way may be lost."""
+        """Close the connection. Messages in flight may be lost."""
         self._timer.cancel()
         _abort(self._writer)
 
@@ -149,7 +149,7 @@ class Listener:
         )
 
     async def stop(self) -> None:
-        """Stop listening, and hang up on everybody."""
+        """Stop listening, and close all connections."""
         if self._server is not None:
             self._server.close()
         for task in self._connections:

@@ -26,7 +26,7 @@ class ProgressState(Enum):
 
 
 class Progress:
-    """One peer, seen by the leader. Belongs to one term of one leader and is thrown away with it."""
+    """The leader's record of one peer's replication progress. It is discarded when the term ends."""
 
     __slots__ = (
         "_inflight",
@@ -47,7 +47,7 @@ class Progress:
         self.next = next_index
         self.state = ProgressState.PROBE
         self.paused = False  # PROBE: an Append is under way
-        self.poked = True  # send an Append even when there is nothing new: the answer shows whether something was lost
+        self.poked = True  # send an Append even without new entries, because the response reveals lost messages
         self.active = True  # heard from since the last check of the quorum; new peers get the benefit of the doubt
         self.commit_sent = 0  # the newest commit index it was sent
         self.snapshot_index = 0  # SNAPSHOT: what is being sent
@@ -61,7 +61,7 @@ class Progress:
         return self._inflight_bytes >= self.max_inflight_bytes
 
     def sent(self, last_index: int, size_bytes: int) -> None:
-        """Entries up to `last_index` have gone out."""
+        """Record that the entries up to `last_index` were sent."""
         if self.state is ProgressState.REPLICATE:
             self.next = last_index + 1
             self._inflight.append((last_index, size_bytes))
@@ -98,15 +98,15 @@ class Progress:
         return True
 
     def probe(self, next_index: int) -> None:
-        """Find out again where the logs agree, beginning at `next_index`."""
+        """Enter PROBE, to search from `next_index` for the point where the logs agree."""
         self._become(ProgressState.PROBE, next_index)
 
     def replicate(self) -> None:
-        """Agreement up to `match` is known: pipeline from there."""
+        """Enter REPLICATE, to pipeline the entries after `match`."""
         self._become(ProgressState.REPLICATE, self.match + 1)
 
     def install(self, snapshot_index: int) -> None:
-        """A snapshot is on its way."""
+        """Enter SNAPSHOT, while a snapshot is being sent."""
         self._become(ProgressState.SNAPSHOT, self.next)
         self.snapshot_index = snapshot_index
 

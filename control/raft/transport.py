@@ -22,11 +22,11 @@ class Receiver(Protocol):
         ...
 
     def receive(self, messages: Sequence[Message]) -> None:
-        """Messages arrived."""
+        """Handle incoming messages."""
         ...
 
     def unreachable(self, name: str) -> None:
-        """Messages to a member were dropped."""
+        """Record that messages to a member were dropped."""
         ...
 
     def snapshot_sent(self, name: str, *, arrived: bool) -> None:
@@ -34,11 +34,11 @@ class Receiver(Protocol):
         ...
 
     async def incoming_size(self, meta: SnapshotMeta) -> int:
-        """How much of a snapshot is here from an earlier attempt."""
+        """Return the number of bytes of a snapshot that earlier attempts have received."""
         ...
 
     async def receive_snapshot(self, meta: SnapshotMeta, offset: int, data: bytes) -> None:
-        """A piece of a snapshot arrived."""
+        """Store a chunk of an incoming snapshot."""
         ...
 
     async def finish_snapshot(self, message: InstallSnapshot) -> None:

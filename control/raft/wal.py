@@ -67,7 +67,7 @@ REMEDY = (
 @dataclass
 class _Segment:
     name: str
-    number: int  # of its first frame
+    number: int  # the number of the segment's first frame
     last_index: int = 0  # the highest entry index in it
 
 
@@ -76,7 +76,7 @@ class _Replay:
     """The result of reading the frames in order."""
 
     hard_state: HardState = field(default_factory=HardState)
-    base: int = 0  # the first entry follows it
+    base: int = 0  # the index before the first entry
     base_term: int | None = None  # not known when older segments are gone
     entries: list[Entry] = field(default_factory=list)
 
@@ -110,8 +110,8 @@ class Wal:
         self._segment_bytes = segment_bytes
         self._segments: list[_Segment] = []
         self._file: File | None = None
-        self._offset = 0  # where the next frame goes: everything before is durable
-        self._number = 1  # of the next frame
+        self._offset = 0  # the offset of the next frame; all earlier bytes are durable
+        self._number = 1  # the number of the next frame
         self._hard_state = HardState()
         self._failed = False
         self._out_of_space = False  # the last save found no disk space, not even in the reserve
@@ -121,7 +121,9 @@ class Wal:
     # --- opening --------------------------------------------------------------------------------------------------------
 
     def open(self, bootstrap: Membership) -> StoredState:
-        """Read everything, repairing an interrupted write; an empty folder is begun with the `bootstrap` membership.
+        """Read the log, and repair an interrupted write.
+
+        An empty directory is initialized with the `bootstrap` membership.
 
         Raises:
             NewerFormatError: a newer version wrote in the folder; nothing is changed then.
@@ -178,7 +180,7 @@ class Wal:
         return replay
 
     def _frames(self, data: bytes) -> Iterator[tuple[memoryview, int]]:
-        """Yield the records and the end of each good frame, in order, as long as they are good."""
+        """Yield each frame's records and end offset. Stop at the first invalid frame."""
         offset = 0
         view = memoryview(data)
         while (end := _frame_end(view, offset, self._number)) is not None:
@@ -329,7 +331,7 @@ class Wal:
             self._files.sync_folder()
 
     def close(self) -> None:
-        """Close the files. What was saved is durable already."""
+        """Close the files. All saved batches are already durable."""
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -438,7 +440,7 @@ def _encode_frame(number: int, records: bytes) -> bytes:
 
 
 def _frame_end(data: memoryview, offset: int, number: int) -> int | None:
-    """Where the frame at `offset` ends; None when there is no good frame with that number."""
+    """Return the end offset of the frame at `offset`, or None if it is invalid or has another number."""
     if len(data) - offset < HEADER.size:
         return None
     header: tuple[int, int, int, int, int] = HEADER.unpack_from(data, offset)

@@ -106,6 +106,6 @@ def encode_header(message: m.InstallSnapshot, cluster_id: str) -> pb.SnapshotHea
 
 
 def decode_header(header: pb.SnapshotHeader, to: str) -> m.InstallSnapshot:
-    """Read a snapshot's announcement."""
+    """Decode the header of a snapshot transfer."""
     meta = m.SnapshotMeta(header.index, header.index_term, m.Membership.decode(header.membership))
     return m.InstallSnapshot(header.sender, to, header.term, meta)

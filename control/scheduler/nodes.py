@@ -36,7 +36,7 @@ COUNTERS_MAX = 128  # selectors whose counts are kept: 4 bytes per node each
 BASIC = ("cpu", "memory", "ephemeral-storage", PODS)
 HOSTNAME = "kubernetes.io/hostname"
 
-Group = str | PodSelection  # which pods a counter counts; a string is their owner's uid
+Group = str | PodSelection  # the pods to count: an owner's UID, or a selection
 
 
 class NodeTable:
@@ -64,7 +64,7 @@ class NodeTable:
         self.generation = 0  # incremented when labels, taints or the set of nodes change, to invalidate caches
         self._namespace_labels: dict[str, Mapping[str, str]] = {}
         self._pod_counts: list[int] = []
-        self._priorities: Counter[int] = Counter()  # of placed pods
+        self._priorities: Counter[int] = Counter()  # the number of placed pods by priority
         self._free_rows: list[int] = []
         self._codes: dict[str, tuple[Counts, list[str]]] = {}
         self._counters: OrderedDict[Group, Counts] = OrderedDict()
@@ -100,7 +100,7 @@ class NodeTable:
             or bool(self.unschedulable[row]) != node.spec.unschedulable
         )
         for name, text in node.status.allocatable.items():
-            index = self._resource(name)  # first: a new resource replaces the arrays
+            index = self._resource(name)  # a separate step, because a new resource reallocates the arrays
             self.allocatable[index, row] = quantity.amount(name, text)
         for name, index in self.resources.items():
             if name not in node.status.allocatable:
@@ -317,7 +317,7 @@ class NodeTable:
 
     def free(self, resource: str) -> Amounts:
         """Return the unrequested amount of a resource on each node."""
-        index = self._resource(resource)  # first: a new resource replaces the arrays
+        index = self._resource(resource)  # a separate step, because a new resource reallocates the arrays
         remaining: Amounts = self.allocatable[index] - self.used[index]
         return remaining
 

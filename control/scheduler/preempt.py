@@ -130,7 +130,7 @@ def _reprieve_order(pods: Iterable[PodInfo], violating_budgets: frozenset[str]) 
 
 
 def _importance(pod: PodInfo) -> tuple[int, str, str]:
-    """The most important first: by priority, then by age."""
+    """Return a sort key that puts the most important pod first: by priority, then by age."""
     return -pod.priority, pod.created, pod.key
 
 

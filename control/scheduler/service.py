@@ -451,7 +451,7 @@ class Scheduler:
     def _on_write_failed(self, queued: QueuedPod, decision: Decision, error: ApiError) -> None:
         """Undo an assumed binding and retry, unless the cache shows that the pod was bound or deleted meanwhile."""
         if not decision.node:
-            return  # only its condition was not written; the event says the same
+            return  # only the condition's write failed, and the event has the same message
         ATTEMPTS.labels(queued.pod.scheduler, "error").inc()
         log.info("binding %s to %s was rejected: %s", queued.pod.key, decision.node, error)
         current = self._pod_cache.get(queued.pod.namespace, queued.pod.name)

@@ -1,4 +1,4 @@
-"""A host becomes a node by trading a join token for a certificate, and stays one by renewing it."""
+"""Issues node certificates in exchange for join tokens, and renews them."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ MAX_NAME = 64 - len(NODE_PREFIX)  # an X.509 common name holds 64 characters
 class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
     """Serves `NodeBootstrap` on its own port, without client certificates.
 
-    Tokens are counted in the log, so a member that does not lead refuses with Unavailable and the agent asks the next.
-    A name whose node is alive is refused: the holder of a token must not take over a running node.
+    Token uses are counted in the Raft log, so a follower returns Unavailable, and the agent tries the next member. The
+    name of a live node is refused, so that a token's holder cannot take over that node.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         self._clock = clock
         self._lease = lease
         self._serving = serving  # raises ApiError while this member serves no sessions
-        self.pki: PkiFolder | None = None  # this member's, with the keys and settings for joining hosts
+        self.pki: PkiFolder | None = None  # this member's PKI directory, with the keys and settings for joining hosts
         self.member_names: Callable[[], Iterable[str]] = tuple
 
     async def Join(self, request: node_pb2.JoinRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802 - the rpc's name
@@ -184,7 +184,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         return await self._issue(name, request.csr_pem)
 
     async def renew(self, node: str, request: node_pb2.RenewRequest, certificate_pem: bytes) -> node_pb2.JoinResponse:
-        """A new certificate for a node that is connected with its old one. Raises ApiError."""
+        """Renew the certificate of a connected node. Raises ApiError."""
         record, certificate = self._keys.peek(node), _client_certificate(certificate_pem)
         if record and record.joined and certificate and certificate.not_valid_before_utc < record.joined:
             raise ApiError("Forbidden", f'node "{node}" has joined again since this certificate was issued')

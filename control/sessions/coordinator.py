@@ -32,13 +32,16 @@ log = logging.getLogger(__name__)
 
 # Sessions that a leader can begin without holding up other work. Agents are asked to spread out accordingly.
 SESSIONS_PER_S: Final = 100.0
-MAX_STARTING_SESSIONS: Final = 32  # at once; the others wait, and count as heard from
-MAX_WAITING_SESSIONS: Final = 200  # as many as can begin while an agent waits for its Welcome, minus a margin
-REFERRAL_SHARE: Final = 0.25  # of the lease: an agent that has not reached its follower by then may use any member
+MAX_STARTING_SESSIONS: Final = 32  # further agents wait, and count as alive meanwhile
+MAX_WAITING_SESSIONS: Final = 200  # slightly fewer than can start before an agent's wait for its Welcome times out
+# An agent that has not reached its follower after this fraction of the lease may use any member.
+REFERRAL_SHARE: Final = 0.25
 HAND_OVERS_AT_ONCE: Final = 25  # sessions that the leader passes to followers in one round, which takes a second
-QUIET_ROUNDS: Final = 3  # without additional sessions, before any is handed over: it would queue behind the newcomers
+# Handovers start after this many rounds without additional sessions. Otherwise they would queue behind new agents.
+QUIET_ROUNDS: Final = 3
 AT_ONCE_S: Final = 0.001  # as `reconnect_seconds`, where 0 means "unchanged"
-NODE_FIELDS: Final = ("lease_seconds", "heartbeat_seconds", "pod_cidr", "members", "reconnect_seconds")  # of a Welcome
+# Fields of the Welcome message.
+NODE_FIELDS: Final = ("lease_seconds", "heartbeat_seconds", "pod_cidr", "members", "reconnect_seconds")
 
 TakeSamples = Callable[[str, node_pb2.ResourceSamples], None]  # is called with a node's name and measurements
 TakeCertificate = Callable[[str, bytes], Awaitable[None]]  # is called with a node's name and certificate
@@ -56,7 +59,7 @@ class Endpoint(Protocol):
     """The half of a session that talks to the agent."""
 
     hello: node_pb2.Hello
-    certificate: bytes  # of the agent, as PEM
+    certificate: bytes  # the agent's certificate, as PEM
     follower: str  # the name of the follower that the agent is connected to; empty: the leader itself
 
     def send(self, message: node_pb2.GatewayMessage) -> None: ...
@@ -128,14 +131,15 @@ class Coordinator:
         self._settings = settings
         self._added_cidrs: tuple[str, ...] = ()
         self._presences: dict[str, _Presence] = {}
-        self._referred: dict[str, float] = {}  # since when nodes are sent to a follower; on the event loop's clock
+        # When each node was first referred to a follower, by the event loop's clock.
+        self._referred: dict[str, float] = {}
         self._leaving: dict[str, _Presence] = {}  # the leader's own sessions that the next round hands over
         self._streaming: Collection[str] = ()  # nodes that had streams through the leader in the last round
         self._most_sessions = 0
-        self._quiet_rounds = 0  # since the number of sessions last reached a new maximum
+        self._quiet_rounds = 0  # rounds since the number of sessions last reached a new maximum
         self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
         self._queue = 0
-        self._booked_until = 0.0  # by agents that were asked to retry; on the event loop's clock
+        self._booked_until = 0.0  # the end of the retry times that were assigned to agents, by the event loop's clock
 
     def endpoint(self, node: str) -> Endpoint | None:
         """The node's session, if it has one."""
@@ -231,7 +235,7 @@ class Coordinator:
     # --- which member serves a node ---
 
     def hand_over(self, streaming: Collection[str]) -> None:
-        """One round of moving the leader's own sessions to the followers, where they would outlive this leader.
+        """Move a batch of the leader's own sessions to followers, where they survive a change of leader.
 
         The nodes that are `streaming` logs, an exec or a connection stay, because moving would end those streams.
         """
@@ -259,7 +263,7 @@ class Coordinator:
         return names[zlib.crc32(node.encode()) % len(names)] if names else None
 
     def _refer(self, node: str, asked: str, chosen: str) -> None:
-        """Spread the nodes over the followers. Raises ReferralError unless the member that was `asked` may serve it."""
+        """Raise ReferralError to send a node to the `chosen` member, unless the `asked` member may serve it."""
         if chosen == asked:
             self._referred.pop(node, None)
             return
@@ -295,7 +299,7 @@ class Coordinator:
         return heartbeat_period(len(self._feeds.nodes), presence.lease_s, self._settings.heartbeat_s)
 
     def _spread(self) -> float:
-        """Seconds over which agents spread themselves when all have lost their sessions."""
+        """Return the seconds over which agents should spread their reconnections after all sessions are lost."""
         return min(len(self._feeds.nodes) / SESSIONS_PER_S, self._lease.granted_s / 2)
 
     def _welcome(self, presence: _Presence, pod_cidr: str) -> node_pb2.Welcome:
@@ -328,7 +332,7 @@ class Coordinator:
             self._end(node, ApiError("ServiceUnavailable", reason, retry_after=1))
             return
         presence.confirmed = True
-        if presence.endpoint.hello.takes_longer_lease:  # agents of version 0.2.0 do not
+        if presence.endpoint.hello.takes_longer_lease:  # false for agents of version 0.2.0
             presence.lease_s = max(presence.lease_s, self._lease.granted_s)
         ack = node_pb2.HeartbeatAck(
             lease_seconds=presence.lease_s,
@@ -336,7 +340,7 @@ class Coordinator:
             heartbeat_seconds=self._period(presence),
             reconnect_seconds=self._spread(),
         )
-        if self._should_leave(node, presence):  # now, when its lease is longest
+        if self._should_leave(node, presence):  # the lease was just renewed, so the agent has the most time to move
             self._leaving[node] = presence
             ack.reconnect_seconds = AT_ONCE_S
         members = tuple(self._members())

@@ -13,7 +13,7 @@ from steersman.cache import GATHER_S
 RESUME_S = 1.0  # delay before a failed watch is restarted
 
 Sleep = Callable[[float], Awaitable[None]]
-Changed = Callable[[str, str | None], None]  # kind and key; None: perhaps any of the kind
+Changed = Callable[[str, str | None], None]  # kind and key; None means that any object may have changed
 
 
 def key_prefix(kind: type[Document]) -> str:
@@ -43,7 +43,7 @@ class Follower:
                     for event in batch.events:
                         self._changed(self._kind.KIND, event.key.removeprefix(prefix))
                     await self._sleep(GATHER_S)  # batch the changes: there may be many, and pods reference few
-            except StoreError:  # some were missed, or cannot be decrypted
+            except StoreError:  # events were missed, or cannot be decrypted
                 await self._sleep(RESUME_S)
             finally:
                 await changes.aclose()

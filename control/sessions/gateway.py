@@ -1,4 +1,4 @@
-"""The parts with which a member serves agents, whether it leads or follows."""
+"""The components that serve agents, on both the leader and the followers."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Gateway:
         self.running = asyncio.create_task(self.feeds.run())
 
     async def watch(self) -> None:
-        """Raise the exception that ends the caches, if one does."""
+        """Wait until the caches stop, and raise their error if they failed."""
         await asyncio.shield(self.running)
 
     async def close(self) -> None:
@@ -47,7 +47,7 @@ class SharedGateway:
 
     @asynccontextmanager
     async def use(self) -> AsyncIterator[Gateway]:
-        """The gateway. Its user must run `Gateway.watch`."""
+        """Yield the shared gateway, and create it if necessary. The caller must run `Gateway.watch`."""
         if self.current is None or self.current.running.done():
             self.current = Gateway(self._client, self._store, self._entropy)
         gateway = self.current

@@ -36,7 +36,7 @@ class ClusterIdentity:
     def __init__(self, store: Store, events: Recorder) -> None:
         self._store = store
         self._events = events
-        self._logged: set[str] = set()  # nodes; a refused agent tries again every second
+        self._logged: set[str] = set()  # nodes whose refusal was logged; a refused agent retries every second
 
     def uid(self) -> str:
         """Return the cluster's UID. It is empty until the first leader has set the cluster up."""
@@ -58,7 +58,10 @@ class ClusterIdentity:
             raise error
 
     def _predates_cluster(self, holder: Caller) -> bool:
-        """For an agent too old to name its cluster: whether it is unknown here, with a certificate older than the cluster."""
+        """Return whether a node is unknown and its certificate is older than the cluster.
+
+        This check is for old agents, which do not name their cluster.
+        """
         assert holder.certificate is not None
         if NodeKeys(self._store).peek(holder.node) or self._store.peek(key_prefix(NodeDocument) + holder.node):
             return False

@@ -43,7 +43,7 @@ class LocalVolumeReports:
         self._ready = asyncio.Event()
 
     def submit(self, node: str, report: node_pb2.LocalVolume) -> None:
-        """Take in a report. A node may report only on its own volumes and on those that its pods use."""
+        """Queue a report. A node may report only on volumes that it hosts or that its pods use."""
         volume = self._feeds.volumes.get("", report.name)
         if volume is not None and local.is_local(volume) and self._feeds.needed("PersistentVolume", report.name, node):
             self._waiting[report.name] = report

@@ -43,8 +43,9 @@ KINDS: Mapping[type[KubeObject], type[Document]] = {
 
 
 def document(obj: KubeObject) -> Document:
-    """An object as a document. Its uid is derived from its content, so that a node that has it already recognises it,
-    whichever leader sends it.
+    """Convert an object to a document.
+
+    The UID is a hash of the content, so a node recognizes an unchanged document from any leader.
     """
     digest = hashlib.blake2b(obj.encode(), digest_size=16).hexdigest()
     labels = obj.metadata.labels

@@ -53,7 +53,7 @@ class RemoteDuplex:
 
     @classmethod
     async def open(cls, stub: Any, start: Frame) -> RemoteDuplex:
-        """Have the member open a stream. Raises ApiError: its refusal."""
+        """Open a stream at another member. Raises ApiError if that member refuses."""
         call = getattr(stub, METHODS[start.WhichOneof("frame") or ""])()
         try:
             await call.write(start)

@@ -46,7 +46,8 @@ class NodeGateway(node_pb2_grpc.NodeGatewayServicer):
             try:
                 node = service.node(context)
             except ApiError as error:
-                if error.reason == "Unauthorized":  # which must not make another cluster's node stop its pods
+                # Check the cluster first, because this error would make another cluster's node stop its pods.
+                if error.reason == "Unauthorized":
                     service.identity.check(await hello_of(context), certificate)
                 raise
             hello = await hello_of(context)
@@ -221,8 +222,8 @@ ACCESS: Final = {  # what the first frame of a stream asks for: verb and subreso
     "attach": ("create", "attach"),
     "dial": ("create", "portforward"),
     "logs": ("get", "log"),
-    "page": ("get", "proxy"),  # of nodes
-    "volumes": ("export", "volumes"),  # of nodes; "import" for writing
+    "page": ("get", "proxy"),  # a subresource of nodes
+    "volumes": ("export", "volumes"),  # a subresource of nodes; writing needs the verb "import"
 }
 
 

@@ -1,7 +1,10 @@
 """The sessions that one member serves, from the agent's Hello to the end of the stream.
 
-The member sends the agent its objects, and passes everything that the agent says to the leader's `coordinator`, in this
-process or through a `relay`. A session keeps what the leader has not answered yet, so it can go on under the next one.
+The member sends the agent its objects, and passes the agent's messages to the leader's `coordinator`, directly or
+through a `relay`. A session keeps unanswered messages, so that it can continue under the next leader.
+
+One task writes to the stream, and the leader's responses have priority. The task asks the feed for changes only when it
+can send, so a slow agent gets the newest state and never a backlog.
 
 One task writes to the stream, the leader's answers before everything else. It asks the feed for changes only when it
 can send, so a slow agent is sent the newest state and never a backlog.
@@ -27,7 +30,8 @@ log = logging.getLogger(__name__)
 NOT_LEADING: Final = "this member is not the leader: connect to the leader to open a session"
 COALESCE_S: Final = 0.002  # delay before sending, so that the changes of one controller round share a message
 HELLO_TIMEOUT_S = 5.0
-LEADERLESS_SHARE: Final = 0.5  # of the lease: sessions wait so long for a leader, which leaves agents time to move
+# Sessions wait for a leader for this fraction of the lease, which leaves agents time to move.
+LEADERLESS_SHARE: Final = 0.5
 
 
 class Leader(Protocol):
@@ -56,11 +60,12 @@ async def hello_of(context: Any) -> node_pb2.Hello:
 
 
 class Session:
-    """One node's session. `write` sends what `send` and the feed give; `end` ends it from the control plane's side.
+    """One node's session.
 
-    gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So the
-    task that writes is never cancelled; after `close` it ends with the message that is under way, when the peer takes
-    it or is gone.
+    `write` sends the queued messages and the feed's changes. The control plane calls `end` to end the session.
+
+    If a gRPC call ends while a message is being sent, its status is lost and the peer waits forever. So the writing
+    task is never cancelled. After `close`, it ends when the peer has read the current message or has disconnected.
 
     Attributes:
         state: what a new leader needs to know to resume the session.
@@ -77,7 +82,7 @@ class Session:
         self.problem: ApiError | None = None
         self._pending = asyncio.Event()  # wakes `write`, which replaces it with the feed's event
         self._urgent: deque[node_pb2.GatewayMessage] = deque()
-        self._heartbeat: node_pb2.AgentMessage | None = None  # the newest one, until it is acknowledged
+        self._heartbeat: node_pb2.AgentMessage | None = None  # the latest heartbeat, until it is acknowledged
         self._reports: dict[int, node_pb2.AgentMessage] = {}  # by sequence, until they are acknowledged
         self._ended = asyncio.Event()
         self._closed = False
@@ -119,7 +124,7 @@ class Session:
         await self._ended.wait()
 
     def close(self) -> None:
-        """Nothing more is sent."""
+        """Stop sending messages."""
         self._closed = True
         self._pending.set()
 
@@ -186,7 +191,7 @@ class Sessions:
             session.end(problem)
 
     async def serve(self, node: str, hello: node_pb2.Hello, context: Any, certificate: bytes = b"") -> None:
-        """One session from Hello (see `hello_of`) to its end. Raises ApiError when it is refused or ended."""
+        """Serve a session from its Hello (see `hello_of`) to its end. Raises ApiError if it is refused or ended."""
         if hello.node_name != node:
             raise forbidden("nodes", hello.node_name, f'the client certificate belongs to node "{node}"')
         leader, session = self._leader, Session(hello, certificate)
@@ -219,7 +224,7 @@ class Sessions:
             await asyncio.gather(writing, *others, return_exceptions=True)
 
     async def _read(self, session: Session, context: Any) -> None:
-        """Pass on what the agent sends until it ends the session."""
+        """Forward the agent's messages to the leader until the agent ends the session."""
         while (message := await context.read()) is not grpc.aio.EOF:
             session.received(message)
             if self._leader is not None:

@@ -18,38 +18,39 @@ from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 
 Mark = tuple[str, str]  # kind, key
-# So much in one message is compressed within a few milliseconds, and heartbeats get through between two.
+# A message of this size is compressed in a few milliseconds, and heartbeats can pass between messages.
 PART_BYTES: Final = 1 << 18
-COMPRESSION_LEVEL: Final = 1  # of zlib's levels: documents of one kind are so alike that the others save little more
+COMPRESSION_LEVEL: Final = 1  # documents of one kind are so similar that higher zlib levels gain little
 MAX_REMEMBERED_DELETIONS: Final = 1_000  # above this, deletions that every session has been sent are dropped
 
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The last change of an object. `event`: a serialized `Changes` with nothing else in it; such messages can be
-    concatenated.
+    """The last change of an object.
+
+    `event` is a serialized `Changes` message with only this change, so events can be concatenated.
     """
 
     number: int
     uid: str
-    essence: int | None  # None: it is gone
+    essence: int | None  # None if the object was deleted
     event: bytes
 
 
 class Part:
-    """Some changes, as the message that carries them."""
+    """A batch of changes that is sent as one message."""
 
     def __init__(self, changes: bytes) -> None:
         self._changes = changes
 
     @cached_property
     def plain(self) -> node_pb2.GatewayMessage:
-        """Uncompressed, for agents that accept nothing else."""
+        """The uncompressed message, for agents that do not support compression."""
         return node_pb2.GatewayMessage(changes=node_pb2.Changes.FromString(self._changes))
 
     @cached_property
     def packed(self) -> node_pb2.GatewayMessage:
-        """Compressed, to about a tenth of the bytes."""
+        """The compressed message, which is about a tenth of the size."""
         return node_pb2.GatewayMessage(packed_changes=zlib.compress(self._changes, COMPRESSION_LEVEL))
 
 
@@ -68,7 +69,7 @@ class SharedState:
         self._ranks = ranks
         self._entries: dict[Mark, _Entry] = {}  # the latest change is the last
         self._deletions = 0
-        self._parts: dict[int, Sequence[Part]] = {}  # by the place after which they begin
+        self._parts: dict[int, Sequence[Part]] = {}  # by starting position
 
     def note(self, mark: Mark, current: Document | None) -> bool:
         """Record an object's current state, or its deletion if None. Return whether nodes need an update."""
@@ -114,7 +115,7 @@ class SharedState:
         return self._deletions > MAX_REMEMBERED_DELETIONS
 
     def forget_deletions(self, place: int) -> None:
-        """Forget deletions up to this place, which every session has reached."""
+        """Forget the deletions up to a position that every session has reached."""
         sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
         for mark in sent:
             del self._entries[mark]
@@ -144,7 +145,7 @@ def _parts(events: Iterator[bytes]) -> Iterator[Part]:
 
 
 def watch_event(document: Document, event_type: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
-    """The event by which a node learns of an object's present state."""
+    """Build the watch event with an object's current state."""
     return pb.WatchEvent(
         kind=event_type,
         object=pb.Object(
@@ -160,7 +161,7 @@ def watch_event(document: Document, event_type: pb.WatchEvent.Kind.ValueType) ->
 
 
 def deleted(kind: str, key: str, uid: str) -> pb.WatchEvent:
-    """The event by which a node learns that an object is gone."""
+    """Build the watch event for an object's deletion."""
     namespace, _, name = key.rpartition("/")
     return pb.WatchEvent(
         kind=pb.WatchEvent.DELETED, object=pb.Object(kind=kind, namespace=namespace, name=name, uid=uid)

@@ -22,8 +22,9 @@ log = logging.getLogger(__name__)
 RETRY_S: Final = 1.0  # before a failed write is tried again, as after a conflict or with a busy log
 CSI_NODE: Final = "storage.k8s.io/v1/CSINode"
 NODE_IDS: Final = "csi.volume.kubernetes.io/nodeid"  # Node annotation with each driver's ID for the node
-PENDING: Final = ("FileSystemResizePending", "Resizing", "NodeResizeError")  # conditions of a claim that grows
-MAX_VOLUMES: Final = (1 << 31) - 1  # that a CSINode can hold
+# The conditions of a claim that is being expanded.
+PENDING: Final = ("FileSystemResizePending", "Resizing", "NodeResizeError")
+MAX_VOLUMES: Final = (1 << 31) - 1  # the largest count that a CSINode can store
 
 Document = dict[str, Any]
 

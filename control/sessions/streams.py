@@ -62,7 +62,7 @@ class Bridge:
         self.to_client = FrameQueue()
 
     def close(self) -> None:
-        """One side is gone. The client still receives the frames that are queued for it."""
+        """Close the bridge after either side disconnects. The client still receives its queued frames."""
         self.closed.set()
         self.to_agent.close()
         self.to_client.close()

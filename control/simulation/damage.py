@@ -47,7 +47,7 @@ TEMPLATES: Final = {  # the kinds that start pods later, and where their pod spe
 
 
 class Harm(NamedTuple):
-    """What would be wrong with the object that has this key."""
+    """A predicted problem of the object with this store key."""
 
     key: str
     reason: str
@@ -93,7 +93,10 @@ class Snapshot:
 
 
 def new_harm(before: Snapshot, after: Snapshot, namespace: str, may_read: IsReadable) -> Iterator[Harm]:
-    """What would be wrong in a namespace and is not wrong now. Objects that the caller cannot read are not examined."""
+    """Yield the new problems that a change would cause in a namespace.
+
+    Objects that the caller cannot read are skipped.
+    """
     known = {*_harm(before, namespace, may_read)}
     yield from (harm for harm in dict.fromkeys(_harm(after, namespace, may_read)) if harm not in known)
     yield from dict.fromkeys(_stale_environments(before, after, namespace, may_read))
@@ -129,7 +132,7 @@ def _harm(state: Snapshot, namespace: str, may_read: IsReadable) -> Iterator[Har
 
 
 def _pod_specs(state: Snapshot, namespace: str) -> Iterator[tuple[str, Document]]:
-    """The pod templates of workloads, and the running pods that none of these workloads stands for."""
+    """Yield the pod specs of workloads' templates, and of running pods that belong to none of these workloads."""
     for prefix, path in TEMPLATES.items():
         for key, workload in state.objects(prefix, namespace):
             spec = workload["spec"]
@@ -157,7 +160,7 @@ def _needs(spec: Document) -> Iterator[_Need]:
 
 
 def _lack(state: Snapshot, namespace: str, need: _Need) -> str:
-    """Why a need is not met; "" if it is."""
+    """Describe the object or key that a pod would lack, or return "" if it exists."""
     document, name = state.get(need.prefix, namespace, need.name), f"{NOUNS[need.prefix]} {need.name}"
     if document is None or (need.prefix == CLAIMS and "deletionTimestamp" in document["metadata"]):
         return f"{name} would not exist"
@@ -254,11 +257,14 @@ def _lost_data(before: Snapshot, after: Snapshot, namespace: str) -> Iterator[Ha
             yield Harm(key, "its data would be deleted" + (" as soon as no pod uses it" if in_use else ""))
 
 
-# --- what is not simulated ---
+# --- limits of the simulation ---
 
 
 def uncertainties(before: Snapshot, after: Snapshot, namespace: str, *, short_of_room: bool) -> Iterator[Harm]:
-    """The autoscalers and CronJobs that could change the outcome in a namespace. The reason is an assumption."""
+    """Yield the autoscalers and CronJobs that could change the outcome in a namespace.
+
+    Each `reason` states the simulation's assumption.
+    """
     for key, autoscaler in after.objects("/autoscaling/horizontalpodautoscalers/", namespace):
         spec, name = autoscaler["spec"], autoscaler["metadata"]["name"]
         target = spec["scaleTargetRef"]

@@ -31,7 +31,8 @@ Differences = Sequence[tuple[Resource, KeyValue | None, KeyValue | None]]
 DERIVED: Final = frozenset(("events", "leases", "endpoints", "endpointslices", "controllerrevisions", "ipaddresses"))
 IGNORED_PATHS: Final = ("status", "metadata.managedFields", "metadata.annotations[deployment.kubernetes.io/")
 REFUSED: Final = ("FailedCreate", "FailedDelete", "FailedUpdate", "FailedScaleOut")  # reasons of events
-VARYING: Final = re.compile(r'^.combined from similar events.: |pods "[^"]*"|, requested: .*')  # in their messages
+# The variable parts of event messages.
+VARYING: Final = re.compile(r'^.combined from similar events.: |pods "[^"]*"|, requested: .*')
 PROXIED: Final = frozenset(("Ingress", "Gateway", "HTTPRoute", "GRPCRoute", "TLSRoute"))
 EVENTS: Final = "/core/events/"
 NAMESPACES: Final = "/core/namespaces/"

@@ -18,7 +18,7 @@ from steersman.types import Node
 from steersman.v1 import node_pb2
 
 BEAT_S: Final = 1.0  # between heartbeats
-ACT_S: Final = 1.0  # that an agent takes to act on a change
+ACT_S: Final = 1.0  # the time that an agent takes to act on a change
 DEAF_S: Final = 4.0  # the same as in `control.sessions.heartbeats`
 SAMPLES_S: Final = 15  # between the agents' samples
 

@@ -40,7 +40,7 @@ from steersman.v1 import simulation_pb2 as pb
 
 WRITES: Final = ("Create", "Update", "Apply", "Patch", "Delete", "DeleteCollection", "Batch")
 METHODS: Final = objects_pb2.DESCRIPTOR.services_by_name["Objects"].methods_by_name
-DRAIN_S: Final = 0.01  # in which a watch has delivered all pending events
+DRAIN_S: Final = 0.01  # enough time for a watch to deliver all pending events
 NICENESS: Final = 10  # the member beside it has priority
 CANNOT_START: Final = (
     "ErrImagePull",

@@ -20,7 +20,7 @@ from control.simulation.forecast import NAMESPACES, State
 from control.store.interface import Delete, KeyValue, Txn
 
 QUIET_S: Final = 20.0  # the cleaners react at once, and poll every few seconds
-MAX_DEPTH: Final = 16  # of objects with finalizers that own one another
+MAX_DEPTH: Final = 16  # the longest ownership chain of objects with finalizers
 
 
 async def forecast_undo(cluster: SimulatedCluster, caller: Caller, plan: Sequence[Inverse]) -> UndoForecast:

@@ -16,10 +16,10 @@ from control.store.interface import Store
 
 
 class Administration(Protocol):
-    """The members, and the log if there is one. Raises RaftError, StoreError."""
+    """Manages the members, and the Raft log if there is one. Methods raise RaftError and StoreError."""
 
     def status(self) -> RaftStatus:
-        """How this member sees itself and the cluster."""
+        """Return this member's status and its view of the cluster."""
         ...
 
     @property
@@ -53,11 +53,11 @@ class Administration(Protocol):
 
 
 class Backend(Store, Protocol):
-    """A store as a member runs it."""
+    """A store with a lifecycle, leadership and administration."""
 
     @property
     def raft(self) -> Administration:
-        """The members and their log."""
+        """The interface for managing the members and the log."""
         ...
 
     async def start(self) -> None:

@@ -1,7 +1,7 @@
 """Linearizable reads: concurrent readers share one round trip between the members.
 
-A reader must not share a barrier that began before it came: a write acknowledged in between might be missed. So readers
-that arrive while one is under way wait for the next one, together.
+A reader must not share a barrier that started before the reader arrived, because it could miss a write that was
+acknowledged in between. Readers that arrive during a barrier therefore share the next barrier.
 """
 
 from __future__ import annotations
@@ -41,6 +41,6 @@ class Barrier:
 
 
 def _quiet(task: asyncio.Task[int]) -> asyncio.Task[int]:
-    """A barrier may fail after every reader has gone, with nobody left to receive the error."""
+    """Mark a barrier's exception as retrieved, because the barrier may fail after all its readers have left."""
     task.add_done_callback(lambda done: done.cancelled() or done.exception())
     return task

@@ -38,7 +38,7 @@ def encode(command: Command) -> bytes:
 
 
 def decode(data: bytes) -> Command:
-    """Read what `encode` wrote.
+    """Decode a log entry.
 
     Raises:
         CommandError: another version wrote it, or it is damaged.

@@ -73,7 +73,8 @@ from steersman.clock import Clock, Entropy
 from steersman_common.cancellation import cancel_and_wait
 
 GIB = 1 << 30
-QUOTA_BYTES = 2 * GIB  # of live keys and values: all of it is in memory, and a snapshot of it must fit the disk twice
+# The limit on live keys and values. They are all in memory, and two snapshots must fit on the disk.
+QUOTA_BYTES = 2 * GIB
 PROGRESS_S = 5.0  # how often idle watchers learn the newest revision: bookmarks stay this fresh, at one wake-up
 # Compacted versions are pruned from the undecrypted list at this length, plus twice the length after the last pruning.
 PRUNE_THRESHOLD = 1_000
@@ -316,7 +317,7 @@ class EmbeddedStore(Store):
         return self.raft.leadership()
 
     def status(self) -> RaftStatus:
-        """How this member sees itself and the cluster."""
+        """Return this member's status and its view of the cluster."""
         return self.raft.status()
 
     # Internals
@@ -342,7 +343,7 @@ class EmbeddedStore(Store):
         return NoLeaderError(f"{message}: {problem}" if problem else message, leader=leader, uncertain=uncertain)
 
     def _admit(self, txn: Txn) -> None:
-        """Refuse what must not enter the log: unclear or oversized transactions, and growth beyond the quota."""
+        """Reject a transaction that is ambiguous, is too large, or exceeds the quota or the disk space."""
         validate(txn)
         size = commands.weight(txn)
         if size > self._max_txn:

@@ -47,7 +47,8 @@ DERIVED_LIMIT: Final = 1_000
 SCAN_BYTES: Final = 1 << 20
 DEFAULT_RESOURCES: Final = ("secrets", "jointokens")
 JOIN_TOKENS: Final = "jointokens"
-CLUSTER_SECRETS: Final = "/cluster/secrets/"  # the members' own, which are not objects; encrypted whenever Secrets are
+# The members' internal secrets, which are not API objects. They are encrypted whenever Secrets are.
+CLUSTER_SECRETS: Final = "/cluster/secrets/"
 
 
 class DecryptionError(StoreError):
@@ -98,7 +99,7 @@ class ValueCipher:
 
     @property
     def ids(self) -> tuple[str, ...]:
-        """The keys held; the first encrypts."""
+        """The IDs of the available keys. The first key encrypts."""
         return tuple(self._keys)
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> bool:

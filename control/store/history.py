@@ -33,7 +33,7 @@ class History:
 
     @property
     def oldest(self) -> int:
-        """The oldest revision that can be read (1 while nothing is forgotten)."""
+        """The oldest readable revision, which is 1 before the first compaction."""
         return self._state.compacted + 1
 
     def of(self, key: str, limit: int = 0) -> list[PastWrite]:
@@ -89,7 +89,7 @@ class History:
 
     @property
     def since(self) -> dt.datetime | None:
-        """When `oldest` was written; None while nothing was."""
+        """The time of the oldest retained write, or None if there is none."""
         state = self._state
         changes = state.changes(state.compacted, 1)
         if changes and not changes[0]:  # on etcd, revisions may change nothing here
@@ -105,7 +105,7 @@ class History:
         state = self._state
 
         def last_write(revision: int) -> tuple[int, int]:
-            """Time and revision of the last write up to a revision: on etcd, revisions may change nothing here."""
+            """Return the time and revision of the last write up to `revision`, skipping etcd's empty revisions."""
             for candidate in range(revision, state.compacted, -1):
                 for versions in filter(None, state.changes(candidate - 1, 1)):
                     return versions[0].time, candidate

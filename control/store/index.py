@@ -92,7 +92,7 @@ class _ResourceIndex:
 
     def __init__(self) -> None:
         self.stale: set[str] = set()
-        self.terms: dict[str, tuple[Term, ...]] = {}  # by key, to find them again when it changes
+        self.terms: dict[str, tuple[Term, ...]] = {}  # by key, to find the old terms when an object changes
         self.keys: dict[Term, str | SortedKeys] = {}  # most terms (uids, addresses) have one key: no set for those
 
 

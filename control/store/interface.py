@@ -21,7 +21,7 @@ import msgspec
 
 
 class Record(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Base of what goes in and out of the store: immutable, made in a fraction of a microsecond, encoded as an array.
+    """The base class of the store's inputs and results. Records are immutable, cheap to create, and encoded as arrays.
 
     The operations and the cause are encoded into the log as they are, so fields are only ever added at the end, with
     defaults. Records hold no cycles and are not tracked by the garbage collector: hundreds of thousands may be alive.
@@ -172,7 +172,7 @@ class StoreFullError(StoreError):
 
 
 class OverloadedError(StoreError):
-    """Too much waits to be committed: nothing was written, try again shortly."""
+    """Too many writes are waiting to be committed. Nothing was written, so the caller can retry shortly."""
 
 
 class ElsewhereError(StoreError):
@@ -184,7 +184,7 @@ class TooSlowError(StoreError):
 
 
 class Watch(Protocol):
-    """A watch under way: iterate it; `aclose` it when the reader is done."""
+    """An open watch. Iterate over it for events, and call `aclose` when done."""
 
     def __aiter__(self) -> AsyncIterator[EventBatch]:
         """Follow the watch."""
@@ -207,7 +207,7 @@ class Watch(Protocol):
 
 
 class Store(Protocol):
-    """What the API layer needs of a backend."""
+    """The storage interface that the API layer uses."""
 
     @property
     def revision(self) -> int:
@@ -247,7 +247,10 @@ class Store(Protocol):
         ...
 
     def present(self, prefix: str) -> Range:
-        """The newest state applied here under a prefix, without waiting: for decisions that must not yield to other tasks."""
+        """Return this member's latest state under a prefix, synchronously.
+
+        Use it in code that must not yield to other tasks.
+        """
         ...
 
     def peek(self, key: str) -> KeyValue | None:
@@ -259,7 +262,7 @@ class Store(Protocol):
         ...
 
     def watch(self, prefix: str, after: int) -> Watch:
-        """Follow changes under a prefix, from the revision after `after`, which may still be to come.
+        """Watch a prefix for revisions later than `after`, which may be a future revision.
 
         Nothing that happens after the call is missed. The iterator raises CompactedError (at its first step: `after`
         is forgotten), TooSlowError, and NoLeaderError when the store stops; `aclose` ends it.

@@ -120,7 +120,7 @@ class LocalStore(Store):
             yield last
 
     def lead(self, leader: str) -> None:
-        """Let `leader` lead from now on: this store's own name, another's, or "" for nobody."""
+        """Simulate a change of leader. `leader` is this store's name, another name, or "" for no leader."""
         self._leader = LeaderState(leader, self._leader.term + 1, is_self=leader == self.name)
         self._leader_changed.set()
         self._leader_changed = asyncio.Event()

@@ -34,7 +34,7 @@ class Origin(msgspec.Struct, frozen=True):
 
 
 def rebase(chunks: Iterable[bytes], cluster: str, how: str) -> Iterator[bytes]:
-    """The newest state in a snapshot of `cluster`, as the snapshot that a new cluster begins with.
+    """Convert the latest state in a snapshot of `cluster` into the initial snapshot of a new cluster.
 
     Raises:
         SnapshotDamagedError: before the first chunk is given.

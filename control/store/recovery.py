@@ -113,7 +113,7 @@ class ReadOnlyFiles:
         return str(self._folder / name)
 
     def lock(self) -> Closeable:
-        """Make sure that no member runs here, as long as this is open. Raises OSError."""
+        """Lock the data directory, so that no member can run until the result is closed. Raises OSError."""
         lock = (self._folder / "LOCK").open("rb")
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -264,7 +264,9 @@ def new_cluster_id(token: str, members: Iterable[tuple[str, str]], content: str)
 
 
 def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path | None:
-    """Give a member the log of a new cluster that begins at `meta`. Returns where its old log is kept, if it had one.
+    """Replace a member's log with that of a new cluster that starts at `meta`.
+
+    Return the path to which the old log was moved, or None if there was no log.
 
     The old log is renamed only when the new one is complete and durable. From then on, `finish_replacement` can
     complete an interrupted run.
@@ -277,7 +279,7 @@ def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path |
     with ExitStack() as stack:
         if (log / "LOCK").exists():
             stack.callback(ReadOnlyFiles(log).lock().close)
-        if fresh.exists():  # of an attempt that was interrupted
+        if fresh.exists():  # left by an interrupted attempt
             shutil.rmtree(fresh)
         files = OsFiles(fresh)
         mark_format(files)
@@ -329,7 +331,7 @@ def recover(chosen: InspectedLog, name: str, address: str, cluster_id: str) -> P
 
 
 def restore(data_dir: Path, members: dict[str, str], cluster_id: str, origin: str, chunks: Iterable[bytes]) -> None:
-    """Begin a cluster of `members` with the chunks of a snapshot of the cluster `origin`.
+    """Create a cluster of `members` from a snapshot of the cluster `origin`.
 
     Raises:
         RecoveryError: the folder holds a log already.

@@ -57,7 +57,7 @@ _trailer = msgspec.msgpack.Decoder(Trailer)
 
 
 def write(header: Header, records: Iterable[Record]) -> Iterator[bytes]:
-    """Give the chunks of a snapshot."""
+    """Encode a snapshot, and yield its chunks."""
     running = 0
 
     def chunk(kind: bytes, payload: bytes) -> bytes:
@@ -83,7 +83,7 @@ def write(header: Header, records: Iterable[Record]) -> Iterator[bytes]:
 
 
 def read(chunks: Iterable[bytes]) -> tuple[Header, Iterator[Record]]:
-    """Read the header at once and the records as they come.
+    """Return a snapshot's header, and an iterator that decodes its records lazily.
 
     Raises:
         SnapshotDamagedError: now or while the records are taken; a caller that builds a state must take them all first.

@@ -28,10 +28,10 @@ from steersman.types import KubeObject
 log = logging.getLogger(__name__)
 
 TICK_S: Final = 0.25
-STALL_S: Final = 10.0  # of CPU time in one section; the largest accepted objects take about two
+STALL_S: Final = 10.0  # the CPU time limit per section; the largest accepted objects take about two seconds
 GROWTH_LIMIT: Final = 1 << 30  # bytes of resident memory that the process may gain during one section
 SPARE_MEMORY: Final = 256 << 20  # work that fails to allocate is at fault only if this much is free without it
-FROZEN_S: Final = 120.0  # of CPU time without a tick being handled, after which the process is ended
+FROZEN_S: Final = 120.0  # the process is killed after this much CPU time without handling a tick
 STRIKE_LIMIT: Final = 2
 SET_ASIDE: Final = "SetAside"  # the reason of the event
 
@@ -47,7 +47,7 @@ class Attempt(NamedTuple):
 
     @staticmethod
     def of(component: str, obj: KubeObject) -> Attempt:
-        """For work that depends on the spec: a change of the status alone is not a new version."""
+        """Identify work that depends on an object's spec. A status change does not count as a new version."""
         return Attempt(component, obj.metadata.uid, obj.metadata.generation or obj.metadata.resource_version)
 
 
@@ -76,9 +76,9 @@ class Watchdog:
         self._stall_s = stall_s
         self._growth_limit = growth_limit
         self._strikes = Strikes()
-        self._sections = 0  # how many have begun
+        self._sections = 0  # the number of sections that have started
         self._inside = False
-        self._first_tick = (0, 0.0, 0)  # the section that it fell into, the CPU time and the resident memory
+        self._first_tick = (0, 0.0, 0)  # the section number, CPU time and resident memory at a section's first tick
 
     def start(self, data_dir: Path) -> None:
         """Load the strikes and start the timers. Call it on the main thread."""

@@ -30,7 +30,7 @@ STRIKES_FILE: Final = "set-aside.json"
 SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - the owner is checked, and links are not followed
 MARKER_PREFIX: Final = "steersman-watchdog-"
 MARKER_SIZE: Final = 256  # a length byte, then the name
-MARKER_KEPT_S: Final = 3600  # after which the marker of a member that was killed and never came back is deleted
+MARKER_KEPT_S: Final = 3600  # the marker of a killed member that never restarted is deleted after this time
 MAX_NAMES: Final = 1000  # names with strikes; the oldest are forgotten
 
 

@@ -23,7 +23,7 @@ GREETING_BYTES: Final = 64 << 10
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """What a process is started with. The agent replaces a process whose settings differ from its own.
+    """The DNS process's settings. The agent replaces a process whose settings are outdated.
 
     Attributes:
         program, release: the command line that starts it, and its version: a running process does not pick up new

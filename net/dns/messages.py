@@ -12,7 +12,7 @@ from net.dns.records import Record
 
 HEADER = 12
 PLAIN_LIMIT = 512  # bytes in a UDP answer to a client that advertises no size (RFC 1035, 4.2.1)
-EDNS_LIMIT = 1232  # the maximum, whatever it advertises: fits every path unfragmented
+EDNS_LIMIT = 1232  # caps the size that a client advertises, to avoid fragmentation
 STREAM_LIMIT = 65535
 TRUNCATED = 0x02  # the TC bit, in the header's third byte
 SMALLEST_RECORD = 12  # bytes: a pointer to its name, type, class, TTL and length
@@ -50,7 +50,7 @@ def pack(reply: DNSRecord, question: DNSRecord, *, stream: bool) -> bytes:
     opt = [EDNS0(udp_len=EDNS_LIMIT)] if any(extra.rtype == QTYPE.OPT for extra in question.ar) else []
     reply.ar = [*(extra for extra in reply.ar if extra.rtype != QTYPE.OPT), *opt]
     packed = reply.pack()
-    if len(packed) > limit:  # the additional records are a help that the client can do without
+    if len(packed) > limit:  # drop the additional records, which are optional
         reply.ar = opt
         packed = reply.pack()
     if len(packed) > limit:

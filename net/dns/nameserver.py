@@ -36,15 +36,18 @@ BACKLOG: Final = 256  # connections that wait while a process starts
 # The default holds about 250 queries. Each query that a burst drops costs its client a timeout of five seconds.
 RECEIVE_BUFFER_BYTES: Final = 2 << 20
 SO_RCVBUFFORCE: Final = 33
-IP_FREEBIND: Final = 15  # listen though the address may come back only with the next repair
+IP_FREEBIND: Final = 15  # allows binding to an address that is missing until the next repair
 RETRY_S: Final = 1.0  # before a process that ended is started again
 GREETING_TIMEOUT_S: Final = 10.0  # for a running process's greeting
-CONNECT_ATTEMPTS: Final = 3  # to a process that hangs up without a greeting
+CONNECT_ATTEMPTS: Final = 3  # if the process closes the connection without a greeting
 CONTROL: Final = "dns.sock"
 
 
 class Nameserver:
-    """`names` returns all current names, or None before they are known; `changed` sends later changes."""
+    """Manages the DNS server process.
+
+    `names` returns all current names, or None before they are known. Call `changed` to send later changes.
+    """
 
     def __init__(self, host: HostNetwork, names: Callable[[], Names | None]) -> None:
         self._control = Path(host.state_dir, CONTROL)

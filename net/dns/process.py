@@ -40,13 +40,13 @@ AGENT_POLL_S: Final = 0.1  # between checks for a new agent: one that serves DNS
 
 
 class DnsProcess:
-    """Serves agents at the control socket, one after the other, and clients all the time."""
+    """Answers DNS queries, and accepts one agent at a time on the control socket."""
 
     def __init__(self, settings: Settings, sockets: Sockets, control: socket.socket, agent: socket.socket) -> None:
         self._settings = settings
         self._sockets = sockets
         self._control = control
-        self._agent = agent  # that started this process
+        self._agent = agent  # the connection to the agent that started this process
         self._path = Path(settings.control)
         self._inode = self._path.stat().st_ino
         self._zone = Zone(settings.domain, settings.service_cidr, settings.cluster_cidrs, settings.address)

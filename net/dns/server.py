@@ -67,7 +67,10 @@ class DnsServer:
         self._server = await asyncio.start_server(self._serve_stream, sock=streams)
 
     async def stop(self) -> None:
-        """Stop accepting queries, and answer those in flight. Unread ones wait for the other holder of the sockets."""
+        """Stop accepting queries, and answer the queries in flight.
+
+        Unread queries stay in the shared sockets for the next process.
+        """
         if self._datagrams:
             asyncio.get_running_loop().remove_reader(self._datagrams)
         if self._server:
@@ -149,7 +152,7 @@ class DnsServer:
     async def _resolve(self, question: Question, *, stream: bool) -> bytes:
         """Ask the upstream resolvers. No reply counts as a failure, so the client may try again."""
         query, record = question.query, question.record
-        if question.target:  # a cluster name is a CNAME for it: the client gets both
+        if question.target:  # resolve the target of a cluster name's CNAME, and return both records
             lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
             lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
             query = bytes(lookup.pack())

@@ -21,14 +21,16 @@ log = logging.getLogger(__name__)
 
 PORT = 53
 TIMEOUT_S = 2.0  # for one nameserver; a stub resolver gives up after 5
-DOWN_TIMEOUT_S = 0.3  # when all are down: enough for one that is back, and clients fail quickly
-CHECK_PERIOD_S = 0.5  # at least, between two health checks of a nameserver
+# The timeout while all nameservers are down. A recovered nameserver can answer in this time, and clients otherwise fail
+# quickly.
+DOWN_TIMEOUT_S = 0.3
+CHECK_PERIOD_S = 0.5  # the minimum interval between health checks of a nameserver
 MAX_IN_FLIGHT = 256  # queries in flight; more are refused, so that a dead nameserver cannot use up the sockets
 TRY_NEXT = (SERVFAIL, NOTIMP, REFUSED)  # response codes after which glibc asks the next nameserver, too
 
 
 class Upstream:
-    """`nameservers` returns the current addresses, in the order in which they are asked."""
+    """Forwards queries with failover. `nameservers` returns the current addresses, in order of preference."""
 
     def __init__(self, nameservers: Callable[[], Sequence[str]], port: int = PORT) -> None:
         self._nameservers = nameservers

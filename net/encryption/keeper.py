@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 KEY_FILE: Final = "wireguard-keys.json"
 SETTLE_S: Final = 30.0  # from the last handshake until the older key is replaced: peers have moved their routes by then
-BLOCKED_S: Final = 120.0  # of waiting for a peer, until the condition says so
+BLOCKED_S: Final = 120.0  # after waiting this long for a peer, the condition reports a blocked rotation
 MAX_NAMES: Final = 3
 
 

@@ -42,7 +42,10 @@ def lagging(generation: int, peers: Mapping[str, PublicKeys], handshakes: Collec
 
 
 def caught_up(generation: int, highest: int) -> int:
-    """The generation for the unchanged keys of a node that is new or has missed rotations: at most one below `highest`."""
+    """Renumber the unchanged keys of a node that is new or has missed rotations.
+
+    The returned generation keeps its parity, and is at most one below `highest`.
+    """
     return max(generation, highest - (highest - generation) % 2)
 
 

@@ -88,7 +88,7 @@ def _scope(option: str, value: str, underlay: str) -> Scope:
 
 
 def place(table: Table, positions: Mapping[str, int]) -> bool:
-    """Have our rule at these positions and nowhere else; return whether anything changed. Raises NetworkError."""
+    """Put the accept rule at exactly these positions, and return whether anything changed. Raises NetworkError."""
     lines = []
     for name in misplaced(table, positions):
         lines += [f"-D {name} {ACCEPT_RULE}" for rule in table.chains[name].rules if rule.ours]

@@ -26,8 +26,8 @@ from steersman_common.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 
-POLL_S: Final = 3.0  # for iptables-legacy, and until the next try after a failure
-MIN_INTERVAL_S: Final = 0.5  # at least, between two passes
+POLL_S: Final = 3.0  # the polling interval for iptables-legacy, and the retry delay after a failure
+MIN_INTERVAL_S: Final = 0.5  # the minimum interval between passes
 LONGEST_RETRY_S: Final = 60.0
 
 
@@ -64,7 +64,7 @@ class Firewall:
         self._firewalld_state: tuple[Openings | None, Table] | None = None  # as last configured by firewall-cmd
 
     def update(self, openings: Openings) -> None:
-        """Set what the outside may reach. The first call starts the work: until then, existing rules stay as they are."""
+        """Set the ports and nodes to allow. Existing rules are left unchanged until the first call."""
         if openings != self._openings:
             self._openings = openings
             self._outdated.set()
@@ -72,7 +72,7 @@ class Firewall:
             self._task = asyncio.create_task(self._keep(), name="net-firewall")
 
     def recheck(self) -> None:
-        """Another program has changed nftables."""
+        """Schedule a check, because another program has changed nftables."""
         self._outdated.set()
 
     async def suspects(self, hook: str) -> list[Suspect]:
@@ -154,7 +154,10 @@ class Firewall:
         return tables
 
     def _apply(self, openings: Openings | None) -> bool:
-        """Make every firewall accept the cluster's traffic, or with None remove our rules; return whether all did."""
+        """Make every firewall accept the cluster's traffic, and return whether that succeeded for all.
+
+        If `openings` is None, remove our rules instead.
+        """
         if openings and not nftables.has_service_table(self._nftables()):
             return False  # after `nft flush ruleset`, NetworkPolicies must be back before traffic is let through
         errors: dict[str, str] = {}

@@ -25,7 +25,7 @@ CLEAR_PRIORITY: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class Openings:
-    """What the outside may reach on the host itself.
+    """The incoming traffic that the host's firewall must allow.
 
     Attributes:
         nodes: the addresses of the other nodes, which may send to the tunnel's ports.

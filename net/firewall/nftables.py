@@ -86,7 +86,7 @@ def _statements(statements: Iterable[Any], underlay: str) -> tuple[Action, Scope
             case {"match": {"op": "==" | "in", "left": left, "right": right}}:
                 scopes.append(_scope(left, right, underlay))
             case {"vmap": {"key": key, "data": {"set": list(pairs)}}}:
-                # Of all the map's verdicts, the one for the most packets.
+                # Use the map's verdict that matches the most packets.
                 value, verdict = min(pairs, key=lambda pair: _scope(key, pair[0], underlay).value)
                 scopes.append(_scope(key, value, underlay))
                 action, _, target = _statements([verdict], underlay)
@@ -119,7 +119,7 @@ def _scope(left: Any, right: Any, underlay: str) -> Scope:
 
 
 def place(nft: Nftables, table: Table, positions: Mapping[str, int]) -> bool:
-    """Have our rule at these positions and nowhere else; return whether anything changed. Raises NftError."""
+    """Put the accept rule at exactly these positions, and return whether anything changed. Raises NftError."""
     commands = []
     accept_rule = f'{marks.IS_MARKED} accept comment "{COMMENT}"'
     for name in misplaced(table, positions):

@@ -36,7 +36,10 @@ class Scope(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """`handle` is nftables' number of the rule; `ours` is set for the rule that accepts the cluster's traffic."""
+    """A firewall rule.
+
+    `handle` is its nftables handle, and `ours` marks the rule that accepts the cluster's traffic.
+    """
 
     action: Action
     scope: Scope = Scope.ALL
@@ -47,7 +50,7 @@ class Rule:
 
 @dataclass(slots=True)
 class Chain:
-    """`hook` is empty for a chain that others jump to."""
+    """A firewall chain. `hook` is empty unless it is a base chain."""
 
     hook: str = ""
     policy_drop: bool = False
@@ -60,7 +63,7 @@ class Chain:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """`name` is how its tool names it; `list_command` is how an administrator sees its rules."""
+    """A firewall table. `name` is its name in the firewall's tool, and `list_command` prints its rules."""
 
     name: str
     list_command: str

@@ -90,7 +90,7 @@ class Gateway:
 
 
 class HostLinks:
-    """The host's links. Make it, use it and close it inside `thread`."""
+    """Reads and changes the host's links. Create, use and close this object inside `thread`."""
 
     def __init__(self, thread: NamespaceThread) -> None:
         self._thread = thread
@@ -327,7 +327,8 @@ class HostLinks:
         index = self._index[item.name] = link["index"]
         if item.wireguard:
             wireguard.set_key(item.name, item.wireguard)
-        elif link.get_attr("IFLA_ADDRESS") != item.mac:  # setting the same would flush the link's neighbours
+        # Setting even an unchanged MAC address would flush the link's neighbours.
+        elif link.get_attr("IFLA_ADDRESS") != item.mac:
             self._route.link("set", index=index, address=item.mac)
         if link.get_attr("IFLA_MTU") != item.mtu:  # not at creation: a bridge keeps only an MTU that was set later
             self._route.link("set", index=index, mtu=item.mtu)
@@ -507,7 +508,7 @@ def _write_sysctl(path: str, value: str, *, needed: bool) -> None:
 
 
 class _explained:  # noqa: N801 - reads as a verb in `with`
-    """Turn the kernel's refusal into a NetworkError that says what was asked."""
+    """Convert a kernel error to a NetworkError that starts with `message`."""
 
     def __init__(self, message: str) -> None:
         self._message = message

@@ -61,7 +61,7 @@ class NamespaceThread:
 
     @contextmanager
     def visiting(self, fd: int) -> Iterator[None]:
-        """Inside the thread: be in the namespace `fd` for the length of the block.
+        """Switch to the network namespace `fd` for the duration of the block. Call this inside the thread.
 
         A thread that cannot switch back would set up the host's network inside a pod; the process ends instead.
         """
@@ -88,7 +88,7 @@ class NamespaceThread:
             return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
     def close(self) -> None:
-        """Let the running job end, drop the others and end the thread."""
+        """Wait for the running job, cancel the queued jobs, and stop the thread."""
         self._executor.shutdown(wait=True, cancel_futures=True)
         if self._home >= 0:
             os.close(self._home)

@@ -61,7 +61,7 @@ CONTAINERS = {
     "arrivals": "map {table} arrivals {{ type inet_proto : verdict; }}",
     "virtual": "set {table} virtual {{ type ipv4_addr . inet_proto . inet_service; }}",
     "balancers": "set {table} balancers {{ type ipv4_addr; }}",
-    "clusterips": "set {table} clusterips {{ type ipv4_addr; }}",  # those outside the host's `service_cidr`
+    "clusterips": "set {table} clusterips {{ type ipv4_addr; }}",  # cluster IPs outside the host's `service_cidr`
     "nodes": "set {table} nodes {{ type ipv4_addr; }}",
     "ingress": "map {table} ingress {{ type ipv4_addr : verdict; }}",
     "egress": "map {table} egress {{ type ipv4_addr : verdict; }}",
@@ -136,7 +136,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
         "guard": FixedChain(
             "type filter hook prerouting priority -150;", ('iifname != "lo" ip daddr 127.0.0.0/8 drop',)
         ),
-        # Of type nat, because those see a connection's first packet alone.
+        # Chains of type nat see only the first packet of a connection.
         "mesh-egress": FixedChain(
             "type nat hook prerouting priority -103;", (f"{mesh_inbound} ip saddr vmap @egress",)
         ),
@@ -149,7 +149,8 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
             "type filter hook forward priority 0;",
             (
                 "jump refuse",
-                "ct state invalid drop",  # it was not translated, and its recipient would end the connection
+                # An invalid packet skips NAT, and would make its recipient reset the connection.
+                "ct state invalid drop",
                 "ip saddr . ip daddr @hairpin accept",
                 "meta l4proto 6 ip daddr . meta l4proto . th dport @strict reject with tcp reset",
             ),
@@ -360,7 +361,7 @@ def rebuild_commands(host: HostNetwork, pod_cidr: str, services: RuleTable) -> l
 
 @dataclass(frozen=True, slots=True)
 class TableContent:
-    """A table reduced to what can be compared: fingerprints by chain, elements, names of affinity sets."""
+    """A table in comparable form: rule fingerprints by chain, elements, and the names of affinity sets."""
 
     chains: Mapping[str, tuple[str, ...]]
     elements: Mapping[Element, str]
@@ -412,7 +413,7 @@ class TableSyncer:
         self._pod_cidr = pod_cidr
         self._nft = Nftables()
         self._foreign_change = False
-        self._generation = -1  # of our last transaction that no other writer's followed
+        self._generation = -1  # the generation after our last transaction, if no other writer intervened
 
     def close(self) -> None:
         """Free the library's context."""

@@ -172,7 +172,7 @@ def _destinations(elements: Iterable[Element]) -> Iterator[tuple[int, str, int]]
 
 @dataclass(slots=True)
 class Delta:
-    """What differs between two states."""
+    """The difference between two states of the table."""
 
     added_sets: dict[str, str] = field(default_factory=dict)
     removed_sets: list[str] = field(default_factory=list)

@@ -23,7 +23,7 @@ AFFINITY_SET_PREFIX = "clients"  # how the names of session affinity's sets begi
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where a packet for a Service goes."""
+    """An endpoint of a Service."""
 
     address: str
     port: int

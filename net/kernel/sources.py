@@ -15,7 +15,7 @@ from net.plan import OWN_LINKS, VNI, VXLAN_PORT
 from net.view import HostNetwork
 
 OWNER: Final = "the allowed sources"
-ALLOWED: Final = "allowed-sources"  # a chain that accepts them
+ALLOWED: Final = "allowed-sources"  # the chain that accepts the allowed ranges
 _FROM_OUTSIDE: Final = "iifname != " + any_link(("lo", *OWN_LINKS))
 _OUR_VXLAN: Final = f"udp dport {VXLAN_PORT} @th,96,24 {VNI}"  # another overlay on the host may share the port
 
@@ -47,7 +47,7 @@ def fixed_rules(host: HostNetwork) -> dict[str, tuple[Rule, ...]]:
 
 
 def rules(node_addresses: Iterable[str], allowed_ranges: Iterable[str]) -> Rules:
-    """The part that follows the cluster."""
+    """Return the rules that depend on the nodes' addresses and the allowed ranges."""
     return Rules(
         {ALLOWED: tuple(f"ip saddr {network} accept" for network in allowed_ranges)},
         elements={("nodes", address): "" for address in node_addresses},

@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 ETH_P_ARP = 0x0806
 REQUEST, REPLY = 1, 2
 PROBES, PROBE_S = 2, 0.1  # a host of the same segment answers within a millisecond; the second is for a lost frame
-CONFLICT_RETRY_S = 0.3  # until an address that another host still has is asked for again
+CONFLICT_RETRY_S = 0.3  # the delay before probing again for an address that another host still has
 REPEATS_S = (0.0, 0.2, 1.0, 2.0)  # announcements may be lost, or come before a switch has learnt the port
 BROADCAST, ZERO_MAC = b"\xff" * 6, b"\0" * 6
 
@@ -68,7 +68,7 @@ class Announcements:
         asyncio.get_running_loop().add_reader(channel, self._read, channel)
 
     async def follow(self, desired: Collection[str]) -> None:
-        """Take these addresses as soon as they are free, and release all others."""
+        """Claim these addresses as soon as they are free, and release all others."""
         for address in [address for address in (*self._tasks, *self.held) if address not in desired]:
             if task := self._tasks.pop(address, None):
                 await cancel_and_wait(task)

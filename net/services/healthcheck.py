@@ -1,8 +1,9 @@
-"""Tells load balancers outside whether this node has endpoints of a Service (`spec.healthCheckNodePort`).
+"""Tells external load balancers whether this node has endpoints of a Service (`spec.healthCheckNodePort`).
 
-With externalTrafficPolicy Local a balancer must send only to nodes that have some. It asks each: 200 means yes, 503 no.
-Source: kube-proxy's service health server, whose responses these match. The DNS server's process serves them, because a
-node must not lose its clients while its agent restarts.
+With externalTrafficPolicy Local, a load balancer must use only nodes that have endpoints. Such a node returns 200, and
+any other returns 503. The responses match kube-proxy's service health server.
+
+The DNS process serves these checks, so that a node keeps its clients while its agent restarts.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ class Iptables:
         return self._table.apply(changes).commands
 
     def invalidate(self) -> None:
-        """Somebody else may have changed the rules: the next commit writes all."""
+        """Make the next commit rewrite all rules, because another program may have changed them."""
         self._complete = False
 
     def commit(self, lines: Collection[str]) -> None:

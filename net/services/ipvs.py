@@ -1,12 +1,11 @@
 """The proxy mode `ipvs`: the kernel's load balancer chooses the endpoints for Services' cluster IPs.
 
-It takes packets on their way to the host, so a route makes all of these addresses the host's (`plan`). Node ports, load
-balancers and external addresses stay with nftables, as does all else that belongs to Services. Not every kernel has it
-(`is_there`).
+IPVS sees only packets for the host, so a route makes all cluster IPs local (`plan`). nftables still handles everything
+else, including node ports, load balancers and external addresses. Some kernels lack IPVS (`is_available`).
 
-`ipvsadm` is given only the differences from the kernel's state, so connections outlive a restart of the agent. An
-endpoint of TCP that leaves gets weight 0: no new clients, but it keeps those that it has; `repair` removes it when they
-are gone. Virtual servers outside the Services' range are somebody else's.
+`ipvsadm` gets only the differences from the kernel's state, so connections survive a restart of the agent. A removed
+TCP endpoint gets weight 0, which keeps its existing connections. `repair` deletes it when they have closed. Virtual
+servers outside the Service range are left alone.
 """
 
 from __future__ import annotations

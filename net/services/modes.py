@@ -1,4 +1,4 @@
-"""Carries Services' packets to their endpoints, in one of the proxy modes:
+"""Routes Service traffic to endpoints, in one of these proxy modes:
 
     nftables     the kernel chooses an endpoint, by the rules of the one table
     iptables     the same by iptables' table `nat` (`iptables.py`)

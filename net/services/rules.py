@@ -1,9 +1,8 @@
-"""From Services and EndpointSlices to the rules that carry their packets: pure.
+"""Translates Services and EndpointSlices into packet rules. Pure.
 
-One chain of nftables rules stands for one port of a Service. Maps lead there: `services` from (address, protocol, port),
-`nodeports` from (protocol, port). A change of a Service's endpoints rewrites that Service's chain; a Service that comes
-or goes adds or deletes its own keys; nothing else is touched, and every change is one transaction of the kernel, so that
-no packet ever meets half of one.
+Each Service port has one nftables chain. Two maps select the chain: `services` by (address, protocol, port), and
+`nodeports` by (protocol, port). A change of endpoints rewrites only that Service's chain. Creating or deleting a
+Service changes only its own keys. Every change is one kernel transaction, so no packet sees a partial update.
 
     map services   10.96.0.7 . 6 . 80 : goto service-default/web/6/80-…
     chain service-default/web/6/80-…

@@ -21,7 +21,7 @@ class Route(NamedTuple):
 
 
 class Range(NamedTuple):
-    """A range that the cluster uses, and how to get another one."""
+    """An address range of the cluster. `fix` tells the user how to change it."""
 
     name: str
     network: IPv4Network

@@ -32,7 +32,10 @@ def read(clock: Clock) -> HostTime:
 
 
 def judge(time: HostTime, system: System, *, has_peers: bool) -> list[Finding]:
-    """`has_peers`: the cluster has other machines. A lab's hosts share one clock, which needs no synchronization."""
+    """Check the host's clock.
+
+    It needs synchronization only if the cluster has other machines (`has_peers`). A lab's hosts share one clock.
+    """
     now = f"{time.now:%Y-%m-%d %H:%M} UTC"
     if time.now < time.installed - TOLERANCE:
         message = (

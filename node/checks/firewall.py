@@ -37,7 +37,7 @@ def read(hooks: Sequence[str]) -> list[Suspect] | None:
 
 
 def judge_node(suspects: Sequence[Suspect] | None, *, managed: bool) -> list[Finding]:
-    """`managed`: the agent adds its own rules."""
+    """Check a node's firewalls. `managed` means that the agent adds its own rules."""
     findings, denying = _summarize(suspects, "the pod network")
     if not denying:
         return findings
@@ -56,7 +56,7 @@ def judge_node(suspects: Sequence[Suspect] | None, *, managed: bool) -> list[Fin
 
 
 def judge_control(suspects: Sequence[Suspect] | None, ports: Sequence[int]) -> list[Finding]:
-    """Nothing opens a member's `ports` automatically."""
+    """Check a control host's firewalls. A member's `ports` are never opened automatically."""
     findings, denying = _summarize(suspects, "the control plane's ports")
     listed = ",".join(map(str, ports))
     for name in denying:

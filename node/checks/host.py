@@ -14,7 +14,10 @@ from steersman_common.checks.findings import Finding
 def check(
     host: system.System, data_directory: Path, images_directory: Path, time: Clock, *, has_peers: bool
 ) -> list[Finding]:
-    """`images_directory` is containerd's root. `has_peers`: the cluster has other machines."""
+    """Run the checks that apply to every container host.
+
+    `images_directory` is containerd's root. `has_peers` means that the cluster has other machines.
+    """
     return [
         *system.judge(host),
         *kernel.judge(kernel.read(host.kernel), host),

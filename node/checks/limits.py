@@ -85,7 +85,7 @@ def read_memory() -> Memory:
 
 
 def judge_memory(memory: Memory, system: System, needed: int, smaller: str = "") -> list[Finding]:
-    """`needed`: the bytes that should be available. `smaller`: a command that needs less."""
+    """Check that `needed` bytes of memory are available. `smaller` is a command to suggest that needs less."""
     check = "memory"
     if not memory.total:
         return [skipped(check, "/proc/meminfo cannot be read")]

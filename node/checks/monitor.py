@@ -21,7 +21,7 @@ RANGES_POLL_S: Final = 1.0  # while a new node waits to learn the cluster's addr
 
 
 class HostMonitor:
-    """`network` returns the cluster's address ranges, or None until they are known."""
+    """Checks the host periodically. `network` returns the cluster's address ranges, or None until they are known."""
 
     def __init__(
         self,

@@ -35,7 +35,7 @@ class Port(NamedTuple):
 
     address: str
     number: int
-    flag: str  # that changes it
+    flag: str  # the flag that sets this port
 
 
 def read(ports: Collection[int], *, owners: bool = True, network_of: int | str = "self") -> list[Listener]:

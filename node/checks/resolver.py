@@ -16,7 +16,7 @@ from steersman_common.checks.findings import Finding, ok, warning
 CHECK: Final = "resolver"
 DNS_PORT: Final = 53
 RESOLVED_STUB: Final = "127.0.0.53"
-CLUSTER_SEARCH_DOMAINS: Final = 3  # that come before the host's in a pod
+CLUSTER_SEARCH_DOMAINS: Final = 3  # in a pod, these come before the host's search domains
 CONSEQUENCE: Final = "names outside the cluster do not resolve, for image pulls or in pods"
 
 
@@ -61,7 +61,10 @@ def judge(resolver: Resolver, system: System) -> list[Finding]:
 
 
 def _is_dead(nameserver: str, resolver: Resolver) -> bool:
-    """Whether it is on this machine and not listening. Docker's 127.0.0.11 is a NAT rule that leads to another port."""
+    """Return whether a loopback nameserver has no listening socket.
+
+    Docker's 127.0.0.11 is exempt, because a NAT rule redirects it to another port.
+    """
     if not ip_address(nameserver).is_loopback or nameserver == "127.0.0.11":
         return False
     return not any(listener.protocol == "udp" and listener.covers(nameserver) for listener in resolver.listeners)

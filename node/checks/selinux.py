@@ -23,7 +23,7 @@ _DENIAL: Final = re.compile(r'audit\((\d+)\.[^)]*\): avc:\s+denied\s+\{ ([^}]*) 
 @dataclass(frozen=True, slots=True)
 class Selinux:
     enforcing: bool
-    audit_log: str | None = None  # its end; None: it cannot be read
+    audit_log: str | None = None  # the tail of the log, or None if it is unreadable
 
 
 def read() -> Selinux:

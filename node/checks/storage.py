@@ -13,7 +13,7 @@ from node.host.mounts import unescaped
 from node.pressure.settings import DISK_RESERVE
 from steersman_common.checks.findings import Finding, error, ok, warning
 
-MIN_FREE_BYTES: Final = 200 << 20  # less does not hold a cluster's log and one small image
+MIN_FREE_BYTES: Final = 200 << 20  # enough for a cluster's log and one small image
 LOW_FREE_BYTES: Final = 2 << 30  # a few ordinary images
 LOW_FREE_INODES: Final = 20_000  # one ordinary image
 # The kernel refuses these as the upper layer of an overlay.
@@ -68,7 +68,7 @@ def mount_of(path: Path, mountinfo: str) -> tuple[str, str]:
 
 
 def judge_type(disk: FileSystem, system: System) -> list[Finding]:
-    """Whether containers' overlays can be created on it."""
+    """Check that the file system supports containers' overlay mounts."""
     check, where = "filesystem", f"{disk.path} is on {disk.type}"
     if system.in_container:
         move = f"start the container with a volume at {disk.path}"

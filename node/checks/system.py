@@ -29,7 +29,7 @@ class System:
     architecture: str = "x86_64"
     in_container: bool = False
     cmdline_file: str = ""  # the Raspberry Pi firmware's file with the kernel command line
-    missing_capabilities: tuple[str, ...] = ()  # that not even root can get here
+    missing_capabilities: tuple[str, ...] = ()  # capabilities that even root lacks on this host
 
     @property
     def wsl(self) -> int:

@@ -32,7 +32,7 @@ class ImageUse:
         self._last: dict[str, float] = {}
 
     def observe(self, present: Iterable[str], in_use: Collection[str], now: float) -> None:
-        """Note which of the images that are here are in use; one seen for the first time counts as used now."""
+        """Update the last-use times of the present images. A new image counts as just used."""
         self._last = {name: now if name in in_use else self._last.get(name, now) for name in present}
 
     def removable(self, now: float) -> list[str]:
@@ -42,7 +42,7 @@ class ImageUse:
 
 
 class ImageCollector:
-    """Removes images of a node that nothing uses, while its disk is full.
+    """Removes a node's unused images while its disk is too full.
 
     Args:
         free, disk: how many bytes of the disk are free now, and how many it has.

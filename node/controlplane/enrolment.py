@@ -31,9 +31,9 @@ from steersman.transport import PATIENT_OPTIONS
 
 log = logging.getLogger("node")
 
-JOIN_RETRY_S: Final = 0.3  # between rounds over the servers: a cluster that just starts is there within a second
+JOIN_RETRY_S: Final = 0.3  # the delay between rounds of join attempts; a starting cluster is ready within a second
 MAX_JOIN_RETRY_S: Final = 5.0
-# A refusal counts only when it has lasted this long: a cluster that just begins learns its first token a moment late.
+# A refusal is final only after this long, because a new cluster registers its first token shortly after it starts.
 JOIN_DEADLINE_S: Final = 5.0
 # How long an agent with an expired certificate waits for a member before it runs the pods that it remembers.
 START_DEADLINE_S: Final = 30.0
@@ -43,7 +43,7 @@ REJOIN: Final = "put a token from `steer token create` into --token-file, and re
 
 
 class JoinSettings(NamedTuple):
-    """What the command line says about joining."""
+    """The command-line settings for joining a cluster."""
 
     name: str
     servers: Sequence[str]
@@ -143,7 +143,7 @@ class Enrolment:
         self.identity = identity
 
     def learned(self, members: Sequence[str]) -> None:
-        """Keep the present members' addresses, for when the agent is started again."""
+        """Save the members' current addresses for the agent's next start."""
         assert self.identity is not None
         if tuple(members) != self.identity.members:
             try:

@@ -22,7 +22,7 @@ from steersman.clock import Clock, Entropy
 NEXT_S: Final = 0.2  # a connection inside a network takes milliseconds
 POLL_S: Final = 0.02  # between two checks of the connections
 FIRST_PAUSE_S: Final = 0.05  # a leader change takes about a second: the first rounds may be quick
-MAX_PAUSE_S: Final = 1.0  # several such must fit into a node's lease
+MAX_PAUSE_S: Final = 1.0  # several retries must fit into a node's lease
 
 CONNECTING: Final = (grpc.ChannelConnectivity.IDLE, grpc.ChannelConnectivity.CONNECTING)
 
@@ -62,7 +62,7 @@ class Search:
         self._entropy = entropy
         self._sleep = sleep
         self._dialled: dict[str, _DialledMember] = {}
-        self._leader = ""  # according to a member
+        self._leader = ""  # the leader's address, as reported by a member
         self._next_dial = 0.0
         self.redial = False  # set when the open channels have an outdated certificate
 

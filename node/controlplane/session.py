@@ -42,14 +42,14 @@ log = logging.getLogger(__name__)
 
 LEADER_KEY = "steersman-leader"
 LATE_SHARE = 0.75  # of the heartbeat period: waking this much too late means that the agent itself was stalled
-SILENT_HEARTBEATS = 5.0  # unacknowledged ones after which a session is given up
+SILENT_HEARTBEATS = 5.0  # the session is abandoned after this many unacknowledged heartbeats
 SILENT_SHARE = 0.625  # of the lease: give up by then at the latest, to leave time for a new session
 FOREIGN_LOG_PERIOD_S = 60.0  # the error about a different cluster is repeated, so that it stays at the end of the log
 WELCOME_TIMEOUT_S = 15.0  # a leader that all agents connect to at once needs time
 
 
 class Lease:
-    """Until when the control plane is known to count this node as alive; see `fencing.Terms`."""
+    """The period during which the control plane is known to consider this node alive. See `fencing.Terms`."""
 
     def __init__(self, lease_s: float, acknowledged: float) -> None:
         self.lease_s = lease_s
@@ -179,7 +179,7 @@ class ControlPlane:
 
     async def run(self, handler: Handler) -> None:
         """Keep a session open and pass its messages to `handler`, until cancelled."""
-        reasons: dict[str, str] = {}  # in this search, of each member: why there is no session with it
+        reasons: dict[str, str] = {}  # by member: why the current search got no session there
         try:
             while True:
                 target, channel = await self.dial()
@@ -203,8 +203,10 @@ class ControlPlane:
         return await self._search.next(self.members, self._spread_s / 10)
 
     async def _session(self, target: str, channel: grpc.aio.Channel, handler: Handler) -> tuple[bool, str, str, float]:
-        """One session. Returns whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how
-        many seconds to wait.
+        """Run one session.
+
+        Return whether it was established, the leader to try next ("" if unknown), why it ended, and the seconds to
+        wait.
         """
         began = self._clock.monotonic()
         self.channel = channel
@@ -334,7 +336,7 @@ async def _write(call: Any, outbox: Outbox) -> None:
 
 
 async def _raise_status(call: Any) -> None:
-    """Raise what the server ended the call with, if it is an error."""
+    """Raise the call's final status unless it is OK."""
     code = await call.code()
     if code is not grpc.StatusCode.OK:
         raise grpc.aio.AioRpcError(

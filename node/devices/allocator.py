@@ -83,7 +83,7 @@ class DeviceAllocator:
             raise RuntimeFailure(DEVICE_UNAVAILABLE, str(error)) from None
 
     def restore(self) -> None:
-        """After pods were adopted: their resources come from plug-ins, even if the registry's file was lost."""
+        """Mark the adopted pods' device resources as provided by plug-ins, in case the registry's file was lost."""
         for user in self.users():
             for devices in user.local.devices.values():
                 for resource in devices:

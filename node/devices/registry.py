@@ -45,7 +45,7 @@ class Connection:
     """A registered plug-in."""
 
     plugin: DevicePlugin
-    socket: Path  # through which it registered
+    socket: Path  # the plug-in's registration socket
     devices: dict[str, ListedDevice] = field(default_factory=dict)  # by ID
     listed: bool = False  # whether it has sent its devices
 

@@ -39,7 +39,7 @@ def listener_filters(settings: ClientSettings) -> Iterator[listener_pb2.Listener
 
 @lru_cache(4)
 def network_filters(settings: ClientSettings) -> tuple[listener_pb2.Filter, ...]:
-    """Envoy believes every PROXY protocol header, so the connections of untrusted peers are closed."""
+    """Build the filter that rejects untrusted peers, because Envoy trusts every PROXY protocol header."""
     if not settings.proxy_protocol:
         return ()
     peers = [{"direct_remote_ip": cidr} for cidr in _cidrs((*settings.trusted, *LOOPBACK))]
@@ -119,7 +119,7 @@ def _copy(source: str, target: str) -> Iterator[Mutation]:
 
 
 def _set(name: str, value: str, action: str = "OVERWRITE_IF_EXISTS_OR_ADD") -> Mutation:
-    """Envoy skips a mutation whose value is empty."""
+    """Build a mutation that sets a header. Envoy skips it if the value is empty."""
     return {"append": {"header": {"key": name, "value": value}, "append_action": action}}
 
 

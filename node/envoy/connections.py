@@ -23,7 +23,7 @@ COUNTED: Final[dict[str, object]] = {
     "failure_mode_allow": True,
     "message_timeout": "1s",
     "forward_rules": {"allowed_headers": {"patterns": [{"exact": CLIENT}]}},
-    # With the trailers still to come Envoy keeps the stream open until the answer is over.
+    # Asking for the trailers makes Envoy keep the stream open until the response is complete.
     "processing_mode": {"response_header_mode": "SKIP", "response_trailer_mode": "SEND"},
 }
 

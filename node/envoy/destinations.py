@@ -18,7 +18,7 @@ from steersman.types.proxy import Backend
 from steersman_common import destinations, mesh
 from steersman_common.networkpolicies import Block
 
-ANY_NODE: Final = ""  # in the place of an address: a node port or a host port
+ANY_NODE: Final = ""  # the address placeholder for node ports and host ports
 
 
 def is_own_address(address: str) -> bool:
@@ -41,7 +41,7 @@ class Destinations:
         self._is_own = is_own
 
     def refusal(self, backend: Backend, text: str, port: int) -> str:
-        """Why a backend may not use an address, to follow "is"; "": it may."""
+        """Return why a backend may not use an address, or "" if it may. The text completes "the address is …"."""
         origin, address = origin_of(backend), destinations.parse(text)
         if address is None:
             return "not an IP address"

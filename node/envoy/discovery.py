@@ -41,7 +41,7 @@ class _Subscription:
     names: set[str] = field(default_factory=set)
     versions: dict[str, str] = field(default_factory=dict)
     sent: dict[str, str] = field(default_factory=dict)
-    removed: list[str] = field(default_factory=list)  # by the response that is not answered yet
+    removed: list[str] = field(default_factory=list)  # the names that the unacknowledged response removes
     nonce: str = ""
     suspects: list[set[str]] = field(default_factory=list)  # halves of rejected responses, each to be sent by itself
     rejected: set[str] = field(default_factory=set)
@@ -111,7 +111,7 @@ class DeltaStream:
 
     @property
     def waits(self) -> bool:
-        """Whether something is left to send."""
+        """Whether any resources are waiting to be sent."""
         return any(self._is_pending(kind) for kind in self._subscriptions)
 
     def _has_all_clusters(self) -> bool:

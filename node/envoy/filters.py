@@ -36,7 +36,7 @@ SCRIPT: Final = "envoy.filters.http.lua"
 BODY_SIZE: Final = "envoy.filters.http.filter_chain"
 SESSIONS: Final = "envoy.filters.http.stateful_session"
 ROUTER: Final = "envoy.filters.http.router"
-MAX_TRACKED_CLIENTS: Final = 10_000  # addresses whose requests are counted at once; then those seen least are forgotten
+MAX_TRACKED_CLIENTS: Final = 10_000  # beyond this number, the least recently seen client addresses are forgotten
 UNBOUNDED: Final = (1 << 32) - 1
 
 

@@ -19,7 +19,7 @@ from node.envoy.resources import Resource, resource
 from steersman.types import ObjectMeta
 from steersman.types.proxy import Backend, PathMatch, ProxyHost, RequestMatch, Route
 
-STAND_IN: Final = " (stand-in)"  # ends the key of a part that is offered in the place of a rejected one
+STAND_IN: Final = " (stand-in)"  # the key suffix of a part that replaces a rejected part
 # Envoy does not resolve a dot segment beside an encoded slash, but a backend may: /open/..%2Fadmin is /admin there.
 HIDDEN_DOT_SEGMENT: Final = Route(
     name="hidden-dot-segment",
@@ -43,7 +43,10 @@ class Part:
 
     @cached_property
     def stand_in(self) -> Part:
-        """Rejects this part's requests. Without it they would go to a wider rule, which may have no protection."""
+        """A replacement that returns 503 for this part's requests.
+
+        Otherwise they would match a wider rule, which may be unprotected.
+        """
         closed = (
             Route(name=route.name, match=route.match, status=503, merge_slashes=route.merge_slashes)
             for route in self.routes

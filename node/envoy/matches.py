@@ -18,7 +18,8 @@ from steersman_common.regexes import tokens
 
 SLASHES: Final = "(?:(?:/|%2[fF])+)"
 UNRESERVED: Final = re.compile(r"[-/._~A-Za-z0-9]")
-ENDINGS: Final = {"exact": "", "prefix": "(?:/.*)?", "string": ".*"}  # what follows a path of each kind
+# The regular expression's suffix for each path type.
+ENDINGS: Final = {"exact": "", "prefix": "(?:/.*)?", "string": ".*"}
 
 
 def request_match(match: RequestMatch, *, merge_slashes: bool = False) -> route_pb2.RouteMatch:

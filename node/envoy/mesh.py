@@ -34,7 +34,7 @@ from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, HashBy, ProxyHost, Route
 from steersman_common import mesh
 
-IN, OUT = "mesh-in", "mesh-out"  # listeners; the first is a cluster's name, too
+IN, OUT = "mesh-in", "mesh-out"  # listener names; IN is also the name of a cluster
 NODE: Final = "node"  # the secret with the node's own identity
 SECURED: Final = "mesh"  # in the metadata of endpoints that are reached by TLS
 PLAIN: Final = "plain"  # the transport socket from a pod to itself
@@ -96,7 +96,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class MeshPort:
-    """A port of a Service, and the table of its routes; "": connections are passed on as they are.
+    """A Service port and its route table. If `table` is empty, connections are forwarded unchanged.
 
     With `client`, the table is only for the pod with that address, whose namespace has consumer routes.
     """

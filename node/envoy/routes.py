@@ -1,7 +1,7 @@
 """Translates a host's routes into an Envoy virtual host.
 
-What a route asks for beyond matching and forwarding is done by filters that are off unless a route switches them on
-(`typed_per_filter_config`).
+Features other than matching and forwarding use HTTP filters. These are disabled by default, and each route enables the
+filters that it needs (`typed_per_filter_config`).
 """
 
 from __future__ import annotations

@@ -113,7 +113,11 @@ def client_authorities(
 
 
 def _bundle(holders: Iterable[Secret | ConfigMap | None], own: Pair) -> bytes:
-    """Without any CA, Envoy would verify nothing. The proxy's own certificate then stands in, which has signed none."""
+    """Concatenate the CA certificates.
+
+    An empty bundle would disable verification in Envoy, so the fallback is the proxy's own certificate, which has
+    signed no others.
+    """
     return b"\n".join(_authority(holder) for holder in holders).strip() or own.chain
 
 

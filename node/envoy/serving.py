@@ -63,7 +63,7 @@ class ConfigurationServer:
         self._member = member
         self._joined = joined
         self._warn_owner = warn_owner
-        self._listening: set[str] = set()  # of the mesh's listeners
+        self._listening: set[str] = set()  # the names of the active mesh listeners
         self._passwords = BasicAuthServer(assignments.secrets.get)
         self._folder = folder
         self._assignments = assignments

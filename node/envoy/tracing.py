@@ -45,7 +45,7 @@ class Collectors:
 
 
 def collectors(services: Iterable[Service], namespaces: Mapping[str, Namespace]) -> Collectors:
-    """Of several Services that collect the same traces, the first by name is used."""
+    """Find the trace collectors. If several Services collect the same traces, the first by name wins."""
     labelled = (service for service in services if is_collector(service.metadata.labels) and service.spec.ports)
     by_namespace: dict[str, Tracing] = {}
     for service in sorted(labelled, key=lambda service: service.key):

@@ -18,7 +18,7 @@ PROXY_ERRORS: Final = (b"upstream connect error", b"no healthy upstream", b"upst
 
 
 async def send(url: Url, port: int) -> Response:
-    """`port` is the proxy's, which is not the URL's if a Gateway has its own address."""
+    """Send the request to the proxy's `port`, which differs from the URL's port if a Gateway has its own address."""
     address = URL(f"{url.scheme}://{PROXY_ADDRESS}:{port}{url.target}", encoded=True)
     try:
         async with (

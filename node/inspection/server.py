@@ -29,7 +29,10 @@ class InspectionError(Exception):
 
 
 class InspectionServer:
-    """`lookup(namespace, name)` finds a pod of this node, and `directory(uid)` has its /etc files."""
+    """Answers inspection questions on this node.
+
+    `lookup(namespace, name)` finds a local pod, and `directory(uid)` returns the directory with its /etc files.
+    """
 
     def __init__(
         self,
@@ -47,7 +50,7 @@ class InspectionServer:
         self._slots = asyncio.Semaphore(MAX_CONCURRENT)
 
     async def answer(self, encoded: bytes) -> bytes:
-        """Raises InspectionError."""
+        """Decode a question, and return the encoded answer. Raises InspectionError."""
         try:
             question = msgspec.json.decode(encoded, type=Question)
         except msgspec.DecodeError:

@@ -12,7 +12,7 @@ from node.checks import ports
 from node.checks.system import read_text
 from steersman_common.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
 
-MAX_SOCKETS: Final = 64  # of the ports that are not in question
+MAX_SOCKETS: Final = 64  # the most sockets in one answer
 ALL_PORTS: Final = range(65536)
 OUTCOMES: Final = {
     errno.ECONNREFUSED: Outcome.REFUSED,

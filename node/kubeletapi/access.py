@@ -20,7 +20,7 @@ from steersman_common.httpserver import PLAIN, Request, Response
 
 ALLOWED_TTL_S: Final = 60.0  # how long a revoked credential or a removed role can still be used
 REFUSED_TTL_S: Final = 5.0  # how long a new role binding can take to have an effect
-MAX_DECISIONS: Final = 256  # of each outcome
+MAX_DECISIONS: Final = 256  # the size of each cache: allowed and refused
 REVIEWS_PER_SECOND: Final = 20
 UNAUTHORIZED: Final = Response(401, PLAIN, b"Unauthorized\n")
 TOO_MANY_REQUESTS: Final = Response(429, PLAIN, b"Too many requests with new credentials, please try again later.\n")
@@ -83,7 +83,7 @@ class AccessControl:
 
 
 def _refusal(result: node_pb2.KubeletAccessResponse) -> Response:
-    """In the kubelet's words."""
+    """Build the 401 or 403 response, with the kubelet's message."""
     if not result.user:
         return UNAUTHORIZED
     subresources = " ".join(result.subresources)

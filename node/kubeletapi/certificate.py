@@ -48,7 +48,7 @@ class ServingCertificate:
         self._key = credentials.new_key(node)[0]
         self._certificate = _self_signed(self._key, node, clock.now())
         self._signed_with_ca = b""  # the cluster's CAs when the certificate was issued; empty if it is self-signed
-        self._context: tuple[bytes, ssl.SSLContext] | None = None  # with the CAs that it trusts
+        self._context: tuple[bytes, ssl.SSLContext] | None = None  # the trusted CAs, and the context built from them
         self._problem = ""
 
     def context(self) -> ssl.SSLContext:

@@ -1,9 +1,8 @@
 """Parses the statistics files of cgroup v1 and v2 into one form. No I/O.
 
-What one version does not provide is derived as cAdvisor derives it, or 0. A file that is missing counts as empty, because
-controllers may be off; a group whose memory file is missing is gone, or, on a host without the memory controller, one
-whose CPU file is missing. Limits that the kernel shows as a huge number or
-"max" are 0: none.
+A value that a cgroup version lacks is derived as in cAdvisor, or is 0. A missing file counts as empty, because its
+controller may be disabled. A cgroup counts as deleted if its memory file is missing, or its CPU file on a host without
+the memory controller. The kernel shows "no limit" as "max" or a huge number, and both become 0.
 """
 
 from __future__ import annotations

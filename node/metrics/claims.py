@@ -30,7 +30,7 @@ from steersman_common.references import claim_name
 log = logging.getLogger(__name__)
 
 PERIOD_S: Final = 15.0
-IDLE_FACTOR: Final = 100.0  # a volume is left alone for this many times what it took to measure it
+IDLE_FACTOR: Final = 100.0  # the pause between measurements of a volume, as a multiple of the last one's duration
 MEASURE_TIMEOUT_S: Final = 30.0
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
     f"kubelet_volume_stats_{name}": ("gauge", description)
@@ -55,7 +55,7 @@ class _Measured:
 
 
 class ClaimUsage:
-    """Measures the claims of the pods that are here."""
+    """Measures the claims of this node's pods."""
 
     def __init__(
         self,

@@ -25,7 +25,7 @@ class Page:
     """A page being built. Families appear in the order of their first sample."""
 
     def __init__(self, families: Mapping[str, tuple[str, str]]) -> None:
-        """`families`: type and help by name."""
+        """`families` maps each metric name to its type and help text."""
         self._families = families
         self._lines: dict[str, list[str]] = {}
 

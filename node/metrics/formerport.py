@@ -26,7 +26,10 @@ CHECK_PERIOD_S: Final = 0.5  # a container that starts sooner is restarted
 
 
 def listen(data_dir: Path, *, may_be_in_use: bool, port: int = PORT) -> socket.socket | None:
-    """The socket, if this host still serves the port. `may_be_in_use`: an agent with the default flag ran here before."""
+    """Return a listening socket if this host still serves the port, or else None.
+
+    `may_be_in_use` means that an agent with the default flag has run here before.
+    """
     if may_be_in_use and not (data_dir / RELEASED).exists():
         with suppress(OSError):  # another program has the port, so no scraper expects the agent there
             return httpserver.listen(HOST, port)
@@ -52,7 +55,7 @@ async def serve(
 
 
 def _listens_on_host(pod: Pod, port: int) -> bool:
-    """A `hostPort` of a pod with its own network needs no socket on the host."""
+    """Return whether a hostNetwork pod declares the port. Other pods' host ports need no socket on the host."""
     containers = (*pod.spec.init_containers, *pod.spec.containers) if pod.spec.host_network else ()
     return any(declared.container_port == port for container in containers for declared in container.ports)
 

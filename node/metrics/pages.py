@@ -114,7 +114,7 @@ class Pages:
         return NOT_FOUND
 
     async def public(self, request: Request) -> Response:
-        """For the loopback listener, which serves only the pages that anybody on the host may read."""
+        """Serve a request on the loopback listener, which exposes only the `PUBLIC` pages."""
         return await self.page(request.path, request.query) if request.path in PUBLIC else NOT_FOUND
 
     async def _measured(self, name: str, query: str) -> Response:

@@ -13,7 +13,7 @@ RESULTS: Final[Mapping[str, str]] = {"success": "successful", "failure": "failed
 
 
 class ProbeMetrics:
-    """The series of the pods that are here."""
+    """The probe metrics of this node's pods."""
 
     def __init__(self) -> None:
         self.registry = CollectorRegistry()

@@ -28,7 +28,8 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 
 INTERVAL_S: Final = 15.0  # as Kubernetes' metrics-server; shorter sees load sooner and costs in proportion
-MIN_WINDOW_S: Final = 1.0  # a container's first sample covers at least this: less is mostly its start
+# The minimum window of a container's first sample; a shorter one would mostly measure startup.
+MIN_WINDOW_S: Final = 1.0
 FIRST_S: Final = 1.0  # between the agent's first two rounds
 NODE: Final = ""  # the node's key among the containers' ids
 

@@ -22,7 +22,7 @@ from node.runtime.interface import Container, ContainerKey, Runtime, RuntimeFail
 from node.runtime.oci.cgroups import container_path, pod_path
 from steersman.clock import Clock
 
-SHARED_S: Final = 1.0  # a round serves requests this long: a Prometheus asks for several pages at once
+SHARED_S: Final = 1.0  # how long a reading is reused, because Prometheus scrapes several pages at once
 LAYERS_S: Final = 60.0  # how old a layer's size may be
 CONCURRENT_WALKS: Final = 4  # layers that containerd walks at once
 
@@ -34,12 +34,12 @@ class ContainerReading:
     """A running container."""
 
     container: Container
-    path: str  # of its cgroup
+    path: str  # the cgroup's path
     cgroup: Cgroup
     layer: Filesystem | None = None  # None: not known
     logs: Filesystem | None = None
-    files: int = 0  # that its processes have open
-    sockets: int = 0  # of these
+    files: int = 0  # open file descriptors
+    sockets: int = 0  # how many of the descriptors are sockets
 
     @property
     def name(self) -> str:
@@ -55,7 +55,7 @@ class PodReading:
     name: str
     path: str
     cgroup: Cgroup
-    started_at: dt.datetime  # of its first container that runs
+    started_at: dt.datetime  # the start time of its earliest running container
     interfaces: Sequence[Interface] | None  # None: it has the node's network
     containers: Sequence[ContainerReading]
     volumes: Sequence[VolumeReading] = ()
@@ -69,7 +69,7 @@ class NodeReading:
     cgroup: Cgroup
     interfaces: Sequence[Interface]
     disk: Filesystem
-    memory: int  # bytes that it has
+    memory: int  # total bytes
     swap: int
     cpus: int
     started_at: dt.datetime

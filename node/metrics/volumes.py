@@ -21,7 +21,7 @@ CACHE_TTL_S: Final = 60.0  # how old a sum may be
 
 @dataclass(frozen=True, slots=True)
 class VolumeReading:
-    """One volume; `taken` has a capacity when it is a file system of its own."""
+    """The usage of one volume. `taken` includes a capacity only if the volume is a separate file system."""
 
     name: str
     taken: Filesystem

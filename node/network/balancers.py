@@ -28,7 +28,7 @@ RESTART_GRACE_S: Final = 10.0  # a port stays with a program that was seen this 
 
 
 class NodeBalancers:
-    """`changed` is called when `ports_in_use` changes.
+    """Tracks the LoadBalancer ports that this node can serve. It calls `changed` when `ports_in_use` changes.
 
     Attributes:
         ports_in_use: the ports that Services ask for and that the host uses, such as "80/TCP".
@@ -95,7 +95,10 @@ class NodeBalancers:
             self._changed()
 
     async def _used(self, numbers: Collection[int]) -> set[tuple[int, str]]:
-        """Envoy's ports do not count: the leader decides between the proxies and the Services."""
+        """Return the ports that host programs and pods' host ports use.
+
+        Envoy's ports are excluded, because the leader resolves conflicts between the proxies and Services.
+        """
         listeners = await asyncio.to_thread(sockets.read, numbers, owners=False)
         return {
             (listener.port, listener.protocol.upper())

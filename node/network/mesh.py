@@ -35,7 +35,7 @@ log = logging.getLogger(__name__)
 
 NODE: Final = ""  # the account of the node itself
 READY: Final = "MeshReady"  # the condition by which nodes report that their proxies take part
-RENEWAL_CHECK_S: Final = 60.0  # for certificates that are due
+RENEWAL_CHECK_S: Final = 60.0  # the interval between checks for certificates to renew
 RETRY_S: Final = 1.0
 
 RequestCertificate = Callable[[node_pb2.MeshCertificateRequest], Awaitable[node_pb2.JoinResponse]]  # raises TokenError

@@ -15,12 +15,14 @@ log = logging.getLogger(__name__)
 FIRST_TEST_S: Final = 5.0  # after the agent's start, which is busy enough
 PERIOD_S: Final = 15.0
 RETEST_S: Final = 2.0  # after a failure
-FAILURES: Final = 3  # in a row make a problem: by then the agent has repaired what it can, such as a reloaded firewall
-PEER_FAILURES: Final = 6  # of the tunnel: they take 30 s, in which peers that died are no longer Ready
+# Consecutive failures before a problem is reported. By then, the agent has repaired faults such as a reloaded firewall.
+FAILURES: Final = 3
+# The threshold for tunnel failures. It takes 30 s to reach, so dead peers are NotReady by then.
+PEER_FAILURES: Final = 6
 
 
 class NetworkHealth:
-    """`problem` is the confirmed fault, or None. `changed` is called when that changes."""
+    """Runs the self-test. `problem` is the confirmed fault or None, and `changed` is called when it changes."""
 
     def __init__(
         self, self_test: Callable[[], Awaitable[Problem | None]], changed: Callable[[], None], sleep: Sleep

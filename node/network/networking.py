@@ -29,8 +29,8 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 
 RETRY_S = 1.0
-ROTATION_STEP_S = 5.0  # between two looks at the WireGuard handshakes; well below `keeper.SETTLE_S`
-SYNC_TIMEOUT_S = 10.0  # for a network that is slow, on a busy host; one that is broken is not waited for
+ROTATION_STEP_S = 5.0  # between checks of the WireGuard handshakes; well below `keeper.SETTLE_S`
+SYNC_TIMEOUT_S = 10.0  # allows for a slow sync on a busy host; pods do not wait for a broken network
 
 
 class PodNetworking(Protocol):

@@ -19,7 +19,7 @@ DEFERRED, INFEASIBLE = "Deferred", "Infeasible"
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a pod's resize is refused: `reason` is that of its condition PodResizePending, `resource` what is short."""
+    """A refused resize. `reason` is for the PodResizePending condition, and `resource` is the insufficient resource."""
 
     reason: str
     message: str
@@ -78,5 +78,5 @@ class Allocations:
 
     def _retry(self) -> None:
         for uid, waiting in sorted(self._waiting.items(), key=lambda entry: entry[1].rank):
-            if uid in self._waiting:  # an earlier one may have handled it already
+            if uid in self._waiting:  # an earlier retry may have handled this pod already
                 waiting.retry()

@@ -43,12 +43,15 @@ log = logging.getLogger(__name__)
 
 RESTARTING_ALL = "RestartingAllContainers"
 EPOCH = "1970-01-01T00:00:00Z"  # what the kubelet gives as start of an instance that never started
-EXITED_PAUSE_S = 3600.0  # between looks at a container that stays terminated; a stop of its pod ends the pause
+EXITED_PAUSE_S = 3600.0  # between checks of a container that stays terminated; stopping its pod ends the pause
 PULL_ERROR_SHOWN_S = 2.0  # how long ErrImagePull is shown before it becomes ImagePullBackOff
 
 
 class ContainerWorker:
-    """One container. `name` and `local` stay, `spec` follows the pod's document (its image may be changed in place)."""
+    """Runs one container.
+
+    `name` and `local` are fixed. `spec` follows the pod's document, in which the image can change.
+    """
 
     def __init__(
         self,
@@ -83,7 +86,7 @@ class ContainerWorker:
         return backoff.restarts(self.spec, self.pod.pod.spec.restart_policy, exit_code)
 
     async def run(self) -> None:
-        """Run instances until the container ended for good or the pod stops. Failures affect only this container."""
+        """Run the container until it needs no more restarts or the pod stops. Failures affect only this container."""
         failures = 0
         try:
             while not self.local.done and (self._ephemeral or not self.pod.local.restarting):
@@ -107,7 +110,7 @@ class ContainerWorker:
         """Run one instance from start to exit."""
         container = await self._adopt_or_start()
         if container is None:
-            return  # it did not start, which counted as an instance
+            return  # the failed start was recorded as an exit
         podlogs.link(self._host.node.logs_root, container)
         await self._retire(container, await self._supervise(container))
         if self.pod.stopping:
@@ -142,7 +145,7 @@ class ContainerWorker:
 
     @property
     def _consumed(self) -> bool:
-        """Whether the instance `local.attempt` has ended, so that the next one needs a number of its own."""
+        """Whether the instance `local.attempt` has ended, so the next instance needs a new attempt number."""
         return self.local.container_id.startswith(self._key().stem) and not isinstance(self.local.state, Running)
 
     async def _adopt(self) -> rt.Container | None:
@@ -154,7 +157,7 @@ class ContainerWorker:
             if container.key.pod_uid == key.pod_uid and container.key.container == key.container
         ]
         for container in instances:
-            newer = container.key.attempt - key.attempt  # a full disk may have kept the attempt from the record
+            newer = container.key.attempt - key.attempt  # a full disk may have prevented checkpointing the attempt
             if newer > 0 or (newer == 0 and not self._consumed):
                 self.local.attempt += newer
                 self.local.restart_count += newer
@@ -304,7 +307,7 @@ class ContainerWorker:
             await self._instance.stop(grace)
 
     def renew(self, reason: str) -> None:
-        """Stop the instance that runs, once, and replace it, whatever the restart policy says."""
+        """Restart the running instance regardless of the restart policy. Repeated calls for one instance do nothing."""
         if self._instance is not None and self._instance.is_running and self._renewed != self.local.container_id:
             self._renewed = self.local.container_id
             self.local.renewing = True
@@ -359,7 +362,7 @@ class ContainerWorker:
         self._record_exit(terminated, ran_s)
 
     def _failed_to_start(self, error: rt.RuntimeFailure) -> None:
-        """An instance that the runtime could not start counts as one that ended (the kubelet's StartError)."""
+        """Record a failed start as an exit with the reason StartError, as the kubelet does."""
         self.event("Failed", f"Error: {error.message}", warning=True)
         now = rfc3339(self._host.clock.now())
         self.local.container_id = self._key().stem

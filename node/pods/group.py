@@ -30,7 +30,7 @@ class ContainerGroup:
         self._pod = pod
         self._spawn = spawn
         self._assigned_at = assigned_at  # None again once the time to start has been measured
-        self._tasks: dict[str, asyncio.Task[None]] = {}  # of the workers
+        self._tasks: dict[str, asyncio.Task[None]] = {}  # the workers' tasks
         self._restart = asyncio.Event()
         self._regular_started = False  # ephemeral containers may start once this is true
 
@@ -88,7 +88,10 @@ class ContainerGroup:
         return True
 
     async def _has_running_regular_container(self) -> bool:
-        """Whether the previous agent left one. It must be supervised even if a sidecar cannot start at the moment."""
+        """Return whether a regular container from the previous agent is still running.
+
+        It must be supervised even if a sidecar cannot start at the moment.
+        """
         local = self._pod.local
         with suppress(rt.RuntimeFailure):
             return bool(local.containers) and any(

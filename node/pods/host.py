@@ -107,8 +107,8 @@ class PodHost:
     set_ups: AbstractAsyncContextManager[Any]
     pulls: AbstractAsyncContextManager[Any]
     sleep: Callable[[float], Awaitable[None]] = field(default=asyncio.sleep)
-    tokens: ServiceAccountTokens | None = None  # None: pods get none
-    devices: DeviceAllocator | None = None  # None: containers get none
+    tokens: ServiceAccountTokens | None = None  # None disables service account tokens
+    devices: DeviceAllocator | None = None  # None disables device allocation
     in_thread: InThread = field(default=in_thread)
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)

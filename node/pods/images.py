@@ -65,7 +65,10 @@ class ContainerImages:
         return image
 
     async def _loaded_image(self, name: str, user: rt.ImageUser, present: rt.Image | None) -> rt.Image:
-        """For the policy Never. An image that was loaded into the cluster counts as present on every node, as on kind."""
+        """Return an image for the pull policy Never.
+
+        An image that was loaded into the cluster counts as present on every node, as in kind.
+        """
         try:
             image = await self._pod.unless_stopping(self._host.runtime.pull(name, cluster_only=True, user=user))
         except rt.RuntimeFailure as failure:

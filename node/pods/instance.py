@@ -54,7 +54,7 @@ class RunningInstance:
         ending = asyncio.ensure_future(self._host.exits.wait(self._container.id))
         starting = asyncio.ensure_future(self._after_start_with_retries(adopted=adopted))
         try:
-            if self._pod.stopping:  # since the agent started and found it
+            if self._pod.stopping:  # the pod began stopping before the agent adopted this instance
                 await self._host.network.wait_until_synced()
                 await self.stop(self._pod.grace)
             return await ending

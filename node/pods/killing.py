@@ -20,7 +20,7 @@ from steersman.types.core import Lifecycle, LifecycleHandler
 
 log = logging.getLogger(__name__)
 
-MIN_GRACE_S = 2.0  # for the signal after a preStop hook that took its time, as the kubelet's
+MIN_GRACE_S = 2.0  # the time left for the stop signal after a slow preStop hook, as in the kubelet
 RETRY_S = 1.0  # before a runtime that could not stop a container is asked again
 
 Warn = Callable[[str, str], None]  # an event's reason and message
@@ -47,7 +47,10 @@ class ContainerKiller:
         return max(0.0, self._deadline - self._host.clock.monotonic())
 
     async def kill(self, grace: float, lifecycle: Lifecycle | None) -> None:
-        """End the instance within `grace` seconds; 0: at once, without its hook. Raises RuntimeFailure."""
+        """Stop the instance within `grace` seconds.
+
+        A grace period of 0 kills it immediately, without its preStop hook. Raises RuntimeFailure.
+        """
         deadline = self._host.clock.monotonic() + grace
         self._forced = self._forced or grace <= 0
         if self._task is None or self._task.done():

@@ -30,7 +30,7 @@ class LoopbackFallback:
         self._clock = clock
         self._warn = warn
         self._after_any_failure = after_any_failure
-        self._served_ports: set[int] = set()  # that have passed a probe or hook at the pod's IP
+        self._served_ports: set[int] = set()  # ports that have passed a probe or hook at the pod's IP
         self._warned_at: dict[int, float] = {}  # by port
 
     async def request(

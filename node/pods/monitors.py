@@ -14,11 +14,11 @@ from steersman_common.annotations import JOB_FAILED
 log = logging.getLogger(__name__)
 
 USAGE_PERIOD_S = 10.0  # between measurements of a pod's disk usage, as the kubelet; each walks the pod's directories
-EVICTION_GRACE_S = 1.0  # for a pod that is over its limit, as the kubelet's
+EVICTION_GRACE_S = 1.0  # for a pod that exceeds its storage limit, as in the kubelet
 
 
 class MonitoredPod(PodContext, Protocol):
-    """What these tasks need of the pod's worker."""
+    """The part of the pod worker's interface that these tasks use."""
 
     def end(self, reason: str, message: str, grace: float) -> None: ...
     def surroundings_changed(self) -> None: ...
@@ -36,7 +36,7 @@ async def enforce_deadline(context: MonitoredPod, seconds: int) -> None:
 
 
 async def enforce_storage_limits(context: MonitoredPod) -> None:
-    """Evict the pod when it has written more to the node's disk than it may."""
+    """Evict the pod when it exceeds an ephemeral storage limit."""
     excess = ""
     while not excess:
         await context.host.sleep(USAGE_PERIOD_S)

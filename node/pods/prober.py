@@ -48,7 +48,10 @@ class ProbeListener(Protocol):
         ...
 
     def kill(self, kind: str, grace: float | None) -> None:
-        """The container must be stopped: its probe failed often enough. Returns at once: the stop ends the probes."""
+        """Start stopping a container whose probe has reached its failure threshold.
+
+        This must not wait, because stopping the container ends the probes.
+        """
         ...
 
 
@@ -106,7 +109,7 @@ class Prober:
             outcome = await probes.check(probe, self._target)
             elapsed_s = self._host.clock.monotonic() - began
             self._listener.probed(kind, outcome, elapsed_s)
-            if outcome.unknown:  # nothing was learnt of the container
+            if outcome.unknown:  # the probe could not run, so it does not count
                 await self._host.sleep(max(1, probe.period_seconds))
                 continue
             verdict = threshold.count(ok=outcome.ok)

@@ -25,9 +25,9 @@ log = logging.getLogger(__name__)
 
 MAX_BODY = 10 << 10  # bytes of an answer or output that a probe reads
 MAX_MESSAGE = 1 << 10
-TRIES = 3  # of a probe that could not be made
+TRIES = 3  # attempts if a probe cannot be run
 MAX_REDIRECTS = 10  # as Go's client
-USER_AGENT = "kube-probe/1.37"  # what servers exempt from authentication and logging
+USER_AGENT = "kube-probe/1.37"  # servers often exempt this user agent from authentication and logging
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,7 +225,10 @@ class _Response:
 
 
 async def _http(action: HTTPGetAction, target: Target, *, any_status: bool) -> ProbeResult:
-    """Ask a server. Redirects are followed on the same host; one to another host counts as success, with a warning."""
+    """Run an HTTP probe.
+
+    Redirects on the same host are followed. A redirect to another host counts as success, with a warning.
+    """
     server = joined(action.host or target.address, port_number(target.container, action.port))
     url = f"{action.scheme.lower()}://{server}/{action.path.removeprefix('/')}"
     headers = {header.name.lower(): header.value for header in action.http_headers}

@@ -129,9 +129,10 @@ class Resize:
                     self._applied()
 
     async def _apply(self) -> bool:
-        """Apply the pod's allocation to its running containers. False: containers must end first."""
+        """Apply the pod's allocation to its running containers. Return False if some must exit first."""
         pod, runtime = self._pod, self._pod.host.runtime
-        await runtime.update_sandbox(pod.pod.uid, bounds(pod.pod, pod.local))  # never less than a container has
+        # The pod's limits must always cover its containers' limits.
+        await runtime.update_sandbox(pod.pod.uid, bounds(pod.pod, pod.local))
         allocated, complete = pod.pod, True
         for container, local in self._outdated_containers():
             if _needs_restart(container, allocated.spec.resources, local):

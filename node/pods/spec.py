@@ -94,7 +94,10 @@ def container_spec(
 
 
 def image_volume_warning(pod: Pod, container: Container, spec: rt.ContainerSpec) -> str:
-    """For a container with Docker's settings, says that its image's VOLUME directories do not last; "" if it has none."""
+    """Warn that the image's VOLUME directories are not persistent.
+
+    Return "" if there are none, or if the container has no Docker options.
+    """
     if options_for(pod, container) is NO_OPTIONS or not spec.image_volumes:
         return ""
     return (

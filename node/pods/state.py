@@ -55,8 +55,8 @@ class ContainerLocal(Struct):
     crashes: int = 0
     ready: bool = False
     started: bool | None = None
-    done: bool = False  # ended for good: no further instance will be started
-    renewing: bool = False  # the instance is stopped for another, whatever the restart policy says
+    done: bool = False  # the container has exited and will not be restarted
+    renewing: bool = False  # the instance is being replaced, regardless of the restart policy
     applied: ResourceRequirements | None = None  # the limits last applied to the instance; None: not recorded
     healthcheck: Healthcheck | None = None  # of the instance; it may come from the image
     health: Health = ""
@@ -76,11 +76,14 @@ class ConditionLocal(Struct):
 
 
 class ResizeLocal(Struct):
-    """A condition of a resize: it cannot be done (Deferred, Infeasible), or is under way (with Error, or no reason)."""
+    """A resize condition.
+
+    A pending resize has the reason Deferred or Infeasible. A resize in progress has the reason Error, or none.
+    """
 
     reason: str
     message: str
-    generation: int  # of the document that asked for it
+    generation: int  # the pod generation that requested the resize
     since: str
 
 

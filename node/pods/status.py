@@ -87,7 +87,7 @@ def has_finished(pod: Pod, local: PodLocal) -> bool:
 
 
 def _has_running_containers(local: PodLocal) -> bool:
-    """A pod that the agent ends is not Failed while this holds, as with the kubelet.
+    """Return whether any container is running. If so, a pod that the agent ends is not yet Failed, as in the kubelet.
 
     Controllers delete a Failed pod without a grace period, which would cut its preStop hooks and its shutdown short.
     """
@@ -96,7 +96,7 @@ def _has_running_containers(local: PodLocal) -> bool:
 
 
 def _ran(state: ContainerLocal) -> bool:
-    """Whether an instance of the container ran or was given up for good."""
+    """Return whether the container has ever left the Waiting state."""
     return state.last is not None or not isinstance(state.state, Waiting)
 
 

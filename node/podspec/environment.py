@@ -40,7 +40,7 @@ class ConfigError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """What a pod's containers may refer to. Objects are keyed by "namespace/name"."""
+    """The objects and values that a pod's containers can refer to. Objects are keyed by "namespace/name"."""
 
     config_maps: Mapping[str, ConfigMap] = field(default_factory=dict)
     secrets: Mapping[str, Secret] = field(default_factory=dict)
@@ -50,7 +50,8 @@ class Surroundings:
     allocatable: Mapping[str, str] = field(default_factory=dict)
     pod_ip: str = ""
     host_ip: str = ""
-    tokens: Mapping[tuple[str, int], str] = field(default_factory=dict)  # of the pod, by audience and seconds
+    # The pod's tokens, by audience and lifetime in seconds.
+    tokens: Mapping[tuple[str, int], str] = field(default_factory=dict)
     csi_drivers: Mapping[str, CSIDriver] = field(default_factory=dict)
     attachments: Mapping[str, VolumeAttachment] = field(default_factory=dict)
     node: str = ""  # this node's name

@@ -57,7 +57,7 @@ def pod_resources(pod: Pod) -> Resources:
 
 
 def larger(left: Resources, right: Resources) -> Resources:
-    """The smallest limits that cover both."""
+    """Return the larger value of each request and limit."""
 
     def most(first: int | None, second: int | None) -> int | None:
         return max(first, second) if first is not None and second is not None else None  # None: no bound

@@ -16,7 +16,7 @@ MIN_SHARE_OF_SHORTAGE: Final = 0.05
 
 
 def request(pod: Pod, resource: str) -> int:
-    """Inodes and PIDs cannot be requested."""
+    """Return a pod's request for a resource. It is 0 for inodes and PIDs, which cannot be requested."""
     return pod_request(pod, resource) if resource in (MEMORY, STORAGE) else 0
 
 

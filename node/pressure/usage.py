@@ -17,7 +17,7 @@ from steersman.types.core import Pod
 
 
 class PodUsage:
-    """Persistent volumes and host paths are never counted: eviction does not delete them."""
+    """Measures pods' usage. Persistent volumes and host paths are excluded, because eviction does not delete them."""
 
     def __init__(self, pods: PodHost, host: Host, signals: Signals) -> None:
         self._pods = pods
@@ -39,7 +39,10 @@ class PodUsage:
         return usage
 
     def _cgroups(self, pods: Sequence[Pod], resource: str) -> dict[str, int]:
-        """A pod's cgroup includes its tmpfs volumes, even after the container that wrote them has exited."""
+        """Return each pod's working set or thread count.
+
+        A pod's cgroup includes its tmpfs volumes, even after the container that wrote them has exited.
+        """
         cgroups = {pod.uid: self._host.cgroup(pod_path(self._signals.pods_cgroup, pod.uid), full=True) for pod in pods}
         return {
             uid: cgroup.working_set if resource == MEMORY else cgroup.threads

@@ -109,7 +109,7 @@ def failure(error: grpc.aio.AioRpcError, reason: str, operation: str) -> Runtime
 
 
 def is_shim_exit(error: BaseException) -> bool:
-    """Whether a start failed because the shim that should have taken it was ending."""
+    """Return whether a start failed because the pod's shim was exiting."""
     return isinstance(error, RuntimeFailure) and any(message in str(error) for message in SHIM_EXIT_MESSAGES)
 
 

@@ -33,7 +33,7 @@ from steersman_common.images.logins import Credentials
 
 
 class RuntimeFailure(Exception):  # noqa: N818 - a failure, of the runtime
-    """The runtime could not do what was asked.
+    """A container runtime operation failed.
 
     `reason` is one CamelCase word for a container's `state.waiting.reason` or an event's reason; `retryable` is False
     when the same call can only fail again (a name that does not parse, a user that the image does not know).
@@ -237,7 +237,7 @@ class Security:
     drop_capabilities: tuple[str, ...] = ()
     seccomp: str = "Unconfined"  # or RuntimeDefault, or Localhost
     seccomp_file: str = ""  # for Localhost, below the node's directory of profiles
-    unmasked_proc: bool = False  # all of /proc, for a container that makes others
+    unmasked_proc: bool = False  # exposes all of /proc, for nested containers
     image_groups: bool = True  # whether the groups that the image's /etc/group gives the user count
     apparmor: str = "Unconfined"  # or RuntimeDefault, or Localhost
     apparmor_profile: str = ""  # for Localhost, the name of a loaded profile
@@ -264,8 +264,8 @@ class ContainerSpec:
     stdin_once: bool = False  # its input is closed when the first attached client leaves
     tty: bool = False
     stop_signal: str = ""  # instead of the image's
-    rootfs: str = ""  # a directory of the host with its files, instead of the image's
-    target: str = ""  # the container, of the same pod and running, whose processes this one sees
+    rootfs: str = ""  # a host directory to use as the root file system instead of the image
+    target: str = ""  # a running container of the same pod, whose PID namespace this container joins
     labels: tuple[tuple[str, str], ...] = ()  # kept with the container, handed back by containers()
     devices: tuple[Device, ...] = ()
     tmpfs: tuple[tuple[str, tuple[str, ...]], ...] = ()  # memory file systems of this instance: path and mount options
@@ -328,7 +328,7 @@ class Exited:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionChanged:
-    """The runtime answers again (True) or no longer (False). Exits in between follow as `Exited`."""
+    """The connection to the runtime was lost or restored. Exits during an outage follow as `Exited` events."""
 
     connected: bool
 
@@ -372,7 +372,10 @@ class Attachment(Protocol):
         ...
 
     async def close_stdin(self) -> None:
-        """No more input. A container's own process sees EOF only with `stdin_once`; otherwise `output` ends soon."""
+        """Close standard input.
+
+        A container's main process sees EOF only with `stdin_once`. Otherwise, `output` ends shortly afterwards.
+        """
         ...
 
     async def resize(self, width: int, height: int) -> None: ...
@@ -451,7 +454,10 @@ class Runtime(Protocol):
         ...
 
     async def is_outdated(self, reference: str, user: ImageUser = NO_POD) -> bool:
-        """Whether an image that is here should be pulled again: the cluster's registry has another, or it is a stand-in."""
+        """Return whether a local image should be pulled again.
+
+        That is the case if the cluster's registry has a different image, or if the local image is a stand-in.
+        """
         ...
 
     async def images(self) -> list[Image]: ...
@@ -498,7 +504,10 @@ class Runtime(Protocol):
         ...
 
     async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
-        """Send the signal (default: the image's, else SIGTERM), after the grace SIGKILL; returns how it ended.
+        """Stop a container, and return its exit.
+
+        This sends `signal`, and SIGKILL after the grace period. The default signal is the image's stop signal, or else
+        SIGTERM.
 
         A call while another is under way may only shorten the grace. Raises NotFound.
         """

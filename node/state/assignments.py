@@ -84,7 +84,7 @@ class Difference:
             case "PersistentVolume" | "CSIDriver" | "VolumeAttachment":
                 self.volumes = True
             case "TrashedVolume":
-                pass  # the trash polls
+                pass  # the trash polls for changes
             case "ProxyHost" | "ProxyPorts":
                 self.proxy = True
             case _:

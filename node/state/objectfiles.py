@@ -59,7 +59,7 @@ class ObjectFiles:
             except OSError as error:
                 log.warning("cannot mount a tmpfs for Secrets, so they are not cached across agent restarts: %s", error)
         for namespace in (*self._objects.glob("*/*/"), *self._secrets.glob("*/*/")):
-            with suppress(OSError):  # only empty ones go, which earlier versions left behind
+            with suppress(OSError):  # removes only the empty directories that earlier versions left behind
                 namespace.rmdir()
 
     def load(self) -> Iterator[tuple[str, str, bytes]]:
@@ -85,7 +85,7 @@ class ObjectFiles:
         self._ready.set()
 
     async def run(self) -> None:
-        """Write what changes, until cancelled."""
+        """Write changed objects in batches, until cancelled."""
         while True:
             await self._ready.wait()
             await self._sleep(BATCH_WINDOW_S)

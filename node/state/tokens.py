@@ -146,7 +146,7 @@ class ServiceAccountTokens:
         return None
 
     def _now(self) -> float:
-        """Monotonic: a host's clock that is set back must not keep a token until it has expired."""
+        """Return the monotonic time, so that setting the host's clock back cannot delay a token's renewal."""
         return self._clock.monotonic()
 
 

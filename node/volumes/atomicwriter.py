@@ -1,7 +1,7 @@
-"""Files of ConfigMaps, Secrets and the like on the disk, replaced all at once, as the kubelet's atomic writer does.
+"""Updates the files of ConfigMap, Secret and similar volumes atomically, like the kubelet's atomic writer.
 
-A new directory is made beside the old, then the symbolic link `..data` is renamed over, so a reader sees one whole
-version. The umask of the agent has no effect: each file's mode is set explicitly.
+The files are written to a new directory, and a rename switches the symbolic link `..data` to it. Readers therefore
+always see one complete version. File modes are set explicitly, so the agent's umask has no effect.
 """
 
 from __future__ import annotations
@@ -41,7 +41,9 @@ def write_payload(directory: Path, files: Payload, version: str, group: int | No
     for name in top:
         link = directory / name
         if not link.is_symlink():
-            if link.is_dir():  # made for a subPath when there was no such key; the container that mounted it keeps it
+            # This directory was created for a subPath whose key was missing. A container that mounted it keeps its
+            # mount.
+            if link.is_dir():
                 shutil.rmtree(link)
             link.symlink_to(f"{DATA}/{name}")
     for entry in directory.iterdir():

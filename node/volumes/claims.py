@@ -39,7 +39,7 @@ def sources(notes: Path, mounts: Path) -> tuple[VolumePlugin, ...]:
 
 
 def is_served(volume: Volume) -> bool:
-    """Whether a volume is a plug-in's, and so lies outside of its pod's directory."""
+    """Return whether a plug-in provides the volume. Such a volume is outside its pod's directory."""
     return volume.persistent_volume_claim is not None or volume.ephemeral is not None or bool(_inline(volume))
 
 

@@ -23,7 +23,7 @@ COPY: Final = ("cp", "--archive", "--reflink=auto", "--sparse=always")
 
 
 def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatted: bool) -> None:
-    """Copy an image. `place` is where the original's files are, if it is `formatted`. Raises OSError."""
+    """Copy a disk image. If it is `formatted`, `place` is the original's mount point. Raises OSError."""
     if formatted:
         diskimage.mount(original, place, 0)
     fresh = image.with_name(f".{image.name}")

@@ -33,13 +33,15 @@ LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
 LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
 AUTOCLEAR, DIRECT_IO = 4, 16  # loop_config flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
-CLEAN, RECOVER = 1, 4  # of ext4's superblock: it was unmounted, and without errors; its journal has to be replayed
+# Flags in the ext4 superblock. CLEAN means unmounted without errors, and RECOVER means that the journal must be
+# replayed.
+CLEAN, RECOVER = 1, 4
 CAP_SYS_RESOURCE: Final = 24
 LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as in use
 EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # in a block group of images that earlier versions formatted: one inode for four blocks
-MINIMUM_ROOM: Final = 16 * MEBIBYTE  # on the disk below a sparse image: with less, it counts as full
-RESERVE_LEAVES: Final = 0.2  # of the disk: optional reservations leave this much free, to stay clear of eviction
+MINIMUM_ROOM: Final = 16 * MEBIBYTE  # a sparse image's disk counts as full if it has less free space
+RESERVE_LEAVES: Final = 0.2  # the fraction of the disk that optional reservations leave free, to avoid evictions
 FAILED_OPTIONS: Final = frozenset(("ro", "emergency_ro", "shutdown"))  # of ext4 after an error, by kernel version
 
 
@@ -55,7 +57,7 @@ class _Superblock(NamedTuple):
 
 
 def missing() -> str:
-    """Why this host cannot use images; "" when it can."""
+    """Return why this host cannot use disk images, or "" if it can."""
     try:
         os.close(os.open(CONTROL, os.O_RDWR | os.O_CLOEXEC))
     except OSError as error:
@@ -164,7 +166,9 @@ def has_failed(image: Path) -> bool:
 
 
 def mount(image: Path, mount_point: Path, size: int, *, discard: bool = True) -> None:
-    """Mount an image, repaired and grown to `size` bytes if it needs that. A new one is open to everybody.
+    """Mount a disk image, after repairing it and growing it to `size` bytes if necessary.
+
+    A new file system is made world-writable.
 
     `discard`: give the space of deleted files back to the disk. Raises InUseError, OSError.
     """
@@ -214,7 +218,10 @@ def _release_failed(image: Path, mount_point: Path) -> None:
 
 
 def _finish(mount_point: Path, *, new: bool) -> None:
-    """Remove an empty lost+found. If the volume may be `new` and is as mkfs left it, open it to everybody first."""
+    """Remove an empty lost+found.
+
+    If `new` is set and the volume is unchanged since mkfs, first make it world-writable.
+    """
     if not (mount_point / LOST_AND_FOUND).is_dir():
         return
     root = mount_point.stat()

@@ -31,7 +31,7 @@ SETTLED_TICKS: Final = 10  # between checks of all other volumes
 
 @dataclass(frozen=True, slots=True)
 class VolumeState:
-    """What a node reports of a volume. The fields are those of the message `LocalVolume`."""
+    """A volume's state as the node reports it. The fields match the message `LocalVolume`."""
 
     layout: str = ""
     capacity: str = ""
@@ -115,7 +115,7 @@ class VolumeMonitor:
         self._repair_errors: dict[str, str] = {}  # by uid
 
     def wake(self) -> None:
-        """The node's volumes or pods changed: a volume may have been created just now."""
+        """Trigger a check after the node's volumes or pods change, because a volume may have just been created."""
         self._changed.set()
 
     async def run(self) -> None:
@@ -146,7 +146,7 @@ class VolumeMonitor:
             await self._sleep(TICK_S)
 
     async def check(self, volume: PersistentVolume) -> None:
-        """Report a volume's state if it is news, and repair the volume if it needs it."""
+        """Report a volume's state if it has changed, and repair the volume if necessary."""
         if (nodes := claims.nodes_of(volume)) and self._node not in nodes:
             return  # a pod here waits for a volume that has moved, and the old copy says nothing about it
         self._settled.pop(volume.uid, None)
@@ -177,7 +177,10 @@ class VolumeMonitor:
             await self._repair(volume)
 
     async def _repair(self, volume: PersistentVolume) -> None:
-        """A file system can only be checked once no container has it mounted. New containers wait for the check."""
+        """Repair a volume's file system, or restart the containers that still mount it.
+
+        The file system can be checked only while it is unmounted. New containers wait for the check.
+        """
         try:
             await self._in_thread(provisioned.prepare, volume, self._notes)
         except diskimage.InUseError:

@@ -39,14 +39,17 @@ def of_pod_volume(volume: Volume) -> str:
 
 
 def of_storage(source: str, use: VolumeUse) -> str:
-    """Likewise for a plug-in's volume. A claim appears under the name of its PersistentVolume."""
+    """Return a plug-in volume's path below its pod's `volumes`, or "" if it has none.
+
+    A claim appears under the name of its PersistentVolume.
+    """
     if source not in STORAGE_PLUGINS or use.is_block:
         return ""
     return f"{PREFIX}{STORAGE_PLUGINS[source]}/{use.volume.name if use.volume else use.name}"
 
 
 class KubeletPaths:
-    """The mounts below one kubelet directory; with None, there are none. Call its methods in threads."""
+    """Manages the mounts below `kubelet_dir`, or does nothing if that is None. Call its methods in threads."""
 
     def __init__(self, kubelet_dir: Path | None = None) -> None:
         self._pods = kubelet_dir / "pods" if kubelet_dir else None
@@ -60,7 +63,10 @@ class KubeletPaths:
             )
 
     def add_pod(self, uid: str) -> None:
-        """Velero's agent does not start unless every running pod has a directory, even a pod without volumes."""
+        """Create a pod's directory.
+
+        Velero's agent does not start unless every running pod has one, even without volumes.
+        """
         if self._pods and self._may_mount:
             with suppress(OSError):  # `publish` reports the same problem
                 (self._pods / uid).mkdir(mode=0o750, exist_ok=True)

@@ -17,7 +17,7 @@ from steersman_common.localvolumes import is_local
 
 @dataclass(slots=True)
 class _Writers:
-    """The pods that have a volume mounted for writing. `owned`: the first one's fsGroup has been applied."""
+    """The pods that mount a volume for writing. `owned` means that the first pod's fsGroup has been applied."""
 
     pods: set[str] = field(default_factory=set)
     owned: bool = False

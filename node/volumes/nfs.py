@@ -16,7 +16,7 @@ HELPER: Final = "mount.nfs"
 
 
 class NfsPlugin(VolumePlugin):
-    """`folder` is where the mounts are made."""
+    """Mounts NFS volumes below `folder`."""
 
     source = "nfs"
 

@@ -28,7 +28,8 @@ def give_to_group(top: Path, group: int, *, always: bool) -> None:
     status = top.stat()
     if not always and status.st_gid == group and status.st_mode & 0o2770 == 0o2770:
         return
-    for _, _, files, directory in os.fwalk(top, topdown=False):  # the top comes last: it marks the work as done
+    # The root directory is changed last, which marks the work as done.
+    for _, _, files, directory in os.fwalk(top, topdown=False):
         for name in files:
             with suppress(FileNotFoundError):
                 handle = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)

@@ -86,7 +86,7 @@ class VolumePlugin(ABC):
         """Apply changed API objects to a mounted volume, such as a new capacity."""
 
     def needs_remount(self, use: VolumeUse, place: Path) -> bool:  # noqa: ARG002 - most never do
-        """Whether `set_up` must run again before a container starts; `place` is what it returned."""
+        """Return whether `set_up` must run again before a container starts. `place` is its previous result."""
         return False
 
     def tear_down(self, pod_uid: str) -> None:  # noqa: B027 - likewise

@@ -67,8 +67,9 @@ def limit(directory: Path, size: int) -> None:
 
 
 def release(directory: Path, project: int) -> None:
-    """Free a project for reuse, once all that it held is deleted. `directory`: any on its file system.
-    Raises OSError.
+    """Free a project ID after its files are deleted.
+
+    `directory` is any directory on the same file system. Raises OSError.
     """
     with _opened(directory) as handle:
         _set_limit(handle, project, 0)

@@ -27,7 +27,7 @@ def image_at(path: Path) -> Path:
 
 @contextmanager
 def staged(volume_path: Path, purpose: str, notes: Path) -> Iterator[Path]:
-    """A free path for a temporary volume. What is there when the block ends is deleted. Raises OSError."""
+    """Yield an unused path for a temporary volume, and delete the volume when the block ends. Raises OSError."""
     path = volume_path.with_name(f".{volume_path.name}.{purpose}")
     note = notes / f"{NOTE_PREFIX}{path.name}"
     notes.mkdir(parents=True, exist_ok=True)

@@ -1,7 +1,7 @@
 """Resolves subPaths without following symbolic links, and pins each with a bind mount where a pod could replace it.
 
-The subPath that a container sees is held by a mount of its own: another container of the pod could put a link to the
-host's files in its place just before it is mounted.
+Without that mount, another container of the pod could replace the subPath with a link to the host's files just before
+the runtime mounts it.
 """
 
 from __future__ import annotations

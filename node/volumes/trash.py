@@ -44,10 +44,10 @@ Thresholds = Callable[[int], tuple[int, int]]  # by device: the free bytes and i
 class _Progress:
     """What this agent has learned about a trashed volume. A new agent learns it again from the disk."""
 
-    device: int | None = None  # of its disk; None until the volume has been unmounted
+    device: int | None = None  # the disk's device, or None until the volume has been unmounted
     usage: tuple[int, int] | None = None  # bytes and inodes
-    is_empty: bool = False  # its data is gone
-    is_erased: bool = False  # so are its description and its note
+    is_empty: bool = False  # the data is deleted
+    is_erased: bool = False  # the description and the note are deleted too
     error: str = ""
     retry_at: float = 0.0  # after an error
 
@@ -84,7 +84,7 @@ class Trash:
         self._requests: list[tuple[int, int]] = []  # the device and the bytes that each `make_room` waits for
 
     def can_free(self, device: int, inodes: bool) -> bool:
-        """Whether a shortage of space or `inodes` on a disk is still for the trash to resolve, and not for an eviction."""
+        """Return whether erasing trash may still free space or `inodes` on a disk, so that eviction should wait."""
         now = self._clock.monotonic()
         if device in self._freed_at and now - self._freed_at[device] < 2 * TICK_S:
             return True  # some file systems free blocks in the background
@@ -162,7 +162,7 @@ class Trash:
                 await self._erase_early(victims)
 
     async def _advance(self, trashed: TrashedVolume, *, needs_space: bool = False) -> None:
-        """Do what a volume's state asks for. Reports are repeated until the TrashedVolume is gone."""
+        """Take the next step for a volume's state. Reports are repeated until the TrashedVolume is deleted."""
         progress = self._progress[trashed.uid]
         if not trashed.is_shared:
             self._worked_at = self._clock.monotonic()
@@ -213,7 +213,7 @@ class Trash:
                 break
             size, inodes = self._usage(trashed)
             if min(size, missing_bytes) <= 0 and min(inodes, missing_inodes) <= 0:
-                continue  # it would not help
+                continue  # erasing this volume would not reduce the shortage
             missing_bytes, missing_inodes = missing_bytes - size, missing_inodes - inodes
             victims.append(trashed)
         return victims

@@ -248,7 +248,10 @@ def _mismatch(volume: Volume, mode: str, field: str) -> str:
 
 
 def _unmount_sub_paths(directory: Path) -> None:
-    """Unmount claims' subPaths. They hold data, so only what is empty is removed."""
+    """Unmount claims' subPaths and remove their mount points.
+
+    Nothing is deleted recursively, because they hold data.
+    """
     if not directory.exists():
         return
     for place in directory.iterdir():

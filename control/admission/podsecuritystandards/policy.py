@@ -25,7 +25,7 @@ Problem = tuple[str, str, str]  # label, its value, what is wrong
 
 @dataclass(frozen=True, slots=True)
 class LevelVersion:
-    """One mode's level, as it was at a minor version."""
+    """A PodSecurity level, pinned to a minor version of Kubernetes."""
 
     level: str = PRIVILEGED
     version: int = LATEST

@@ -284,7 +284,7 @@ def _seccomp_fields(spec: Spec) -> CheckResult:
     return "seccompProfile", message
 
 
-_SYSCTLS: Final = {  # by the minor version that allowed them
+_SYSCTLS: Final = {  # by the minor version of Kubernetes that first allowed each sysctl
     0: (
         "kernel.shm_rmid_forced",
         "net.ipv4.ip_local_port_range",
@@ -414,7 +414,7 @@ def _seccomp_restricted(_metadata: Metadata, spec: Spec, version: int) -> CheckR
     return ("seccompProfile", message) if names else None
 
 
-CHECKS: Final = (  # each level's in the order in which messages list them
+CHECKS: Final = (  # within a level, messages list the checks in this order
     Check("appArmorProfile", BASELINE, _app_armor),
     Check("capabilities_baseline", BASELINE, _capabilities_baseline),
     Check("hostNamespaces", BASELINE, _host_namespaces),

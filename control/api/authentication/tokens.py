@@ -1,4 +1,4 @@
-"""Bearer tokens that are not JWTs: the join tokens, and those of a static file.
+"""Bearer tokens that are not JWTs: join tokens, and tokens from a static file.
 
 A join token (`steer token create`) names its holder `system:bootstrap:ID` in `system:bootstrappers`, as kubeadm's do.
 The static file is Kubernetes' `--token-auth-file`: lines of `token,user,uid,"group1,group2"`, read once at the start.

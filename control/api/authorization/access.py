@@ -41,7 +41,7 @@ class Access(NamedTuple):
 
 
 class Authorizer(Protocol):
-    """Decides without side effects and without waiting; called for every request."""
+    """Authorizes every request. It must not block or have side effects."""
 
     def refusal(self, caller: Caller, access: Access) -> str | None:
         """Return None to allow the access, or else the reason for refusing, which may be empty."""

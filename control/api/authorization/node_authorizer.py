@@ -176,7 +176,7 @@ class NodeAuthorizer:
         return str(msgspec.json.decode(kv.value).get("spec", {}).get("volumeName", "")) if kv is not None else ""
 
     def _is_volume_secret(self, node: str, namespace: str, name: str) -> bool:
-        """Whether a volume that a pod of the node claims needs the secret to be mounted."""
+        """Return whether the Secret is needed to mount a volume that one of the node's pods claims."""
         for claim_namespace, claim in self._claims(node):
             volume = self._volume(claim_namespace, claim)
             kv = self._store.peek(f"{VOLUMES}{volume}") if volume else None

@@ -65,7 +65,7 @@ _binding = msgspec.json.Decoder(_Binding)
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """What a caller may do in a namespace, as far as it can be listed.
+    """The permissions of a caller in a namespace.
 
     Attributes:
         incomplete: whether there may be more: agents' rights depend on pods, and a role that a binding names may be

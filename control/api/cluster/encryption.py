@@ -46,7 +46,7 @@ REPORTS_PREFIX: Final = "/bootstrap/encryption/members/"
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What a member reports; see `MemberEncryption` in encryption.proto."""
+    """A member's encryption status. See `MemberEncryption` in encryption.proto."""
 
     keys: tuple[str, ...] = ()
     seals_with: str = ""

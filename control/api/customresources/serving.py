@@ -66,7 +66,10 @@ class CustomResources:
                     self._serve()
 
     def _update_kinds(self, key: str, value: bytes | None) -> bool:
-        """Build the kinds of a definition (None: it was deleted); return whether the served kinds changed."""
+        """Build the kinds of a definition, and return whether the served kinds changed.
+
+        `value` is None after a deletion.
+        """
         cached = self._kinds.get(key)
         definition = registry.decode_stored(value) if value is not None else {}
         if is_established(definition):

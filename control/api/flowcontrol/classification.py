@@ -1,5 +1,7 @@
-"""Which FlowSchema a request matches: the first, by `matchingPrecedence` and then by name, that has a rule for the
-caller and for what is requested. No I/O.
+"""Finds the FlowSchema for a request. No I/O.
+
+FlowSchemas are ordered by `matchingPrecedence` and then by name. The first with a rule that matches the caller and the
+request wins.
 """
 
 from __future__ import annotations

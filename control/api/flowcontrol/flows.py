@@ -37,7 +37,7 @@ log = logging.getLogger("control.api")
 
 PREFIX: Final = f"/{GROUP}/"  # the store prefix of both kinds
 SEATS: Final = 600  # requests in flight on one member: Kubernetes' 400 that read and 200 that write
-WAIT_S: Final = 15.0  # in a queue: a quarter of the time that an ordinary request has, as in Kubernetes
+WAIT_S: Final = 15.0  # the longest wait in a queue: a quarter of the default request timeout, as in Kubernetes
 # kinds of request in the cache; above this it is cleared, and each is classified again
 CLASSIFICATION_CACHE_SIZE: Final = 10_000
 MAX_CACHED_PATH_LENGTH: Final = 256  # paths longer than this are not cached

@@ -162,7 +162,7 @@ class Flow:
         return True
 
     def borrow(self) -> bool:
-        """Take a seat that another level lends, if nobody waits for it."""
+        """Borrow a seat from another level, unless requests are already queued. Return whether that succeeded."""
         if self.level.queues.waiting or not self._levels.has_seat(self.level):
             return False
         self.begin()

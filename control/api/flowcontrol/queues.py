@@ -86,7 +86,7 @@ class FairQueues(Generic[Waiter]):
 
 
 def hand(flow: str, count: int, size: int) -> tuple[int, ...]:
-    """The queues, of `count`, that a flow may use: always the same, all different, each hand as likely as any other.
+    """Choose `size` distinct queues out of `count` for a flow. The choice is deterministic and uniformly distributed.
 
     >>> hand("a", 64, 3) == hand("a", 64, 3) != hand("b", 64, 3)
     True
@@ -97,7 +97,7 @@ def hand(flow: str, count: int, size: int) -> tuple[int, ...]:
     dealt: list[int] = []
     for left in range(count, count - min(size, count, HAND_LIMIT), -1):
         number, card = divmod(number, left)
-        for earlier in dealt:  # ascending: the card counts only what is left of the deck
+        for earlier in dealt:  # `card` indexes the remaining queues, so skip the queues that are already dealt
             card += earlier <= card
         dealt.append(card)
         dealt.sort()

@@ -1,8 +1,8 @@
 """Maintains the default FlowSchemas and priority levels, and each FlowSchema's Dangling condition. Runs on the leader.
 
-A default that was changed gets its spec back, unless its annotation `apf.kubernetes.io/autoupdate-spec` says "false".
-The mandatory ones always do; only the shares of `exempt` may be set by users. A deleted default is recreated within a
-minute.
+A modified default gets its spec restored, unless its annotation `apf.kubernetes.io/autoupdate-spec` is "false".
+Mandatory objects are always restored, except that users may set the shares of `exempt`. A deleted default is recreated
+within a minute.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ from steersman.v1 import cluster_pb2_grpc, encryption_pb2_grpc, objects_pb2_grpc
 from steersman.v1 import objects_pb2 as pb
 from steersman_common.cancellation import is_cancelled
 
-DEFAULT_DEADLINE_S: Final = 30.0  # of calls whose client set none
+DEFAULT_DEADLINE_S: Final = 30.0  # used if the client set no deadline
 MARGIN_S: Final = 0.05  # subtracted from the deadline, so that the Timeout error still reaches the client
 OLD_CHANNEL_S: Final = 30.0  # how long calls under way may still use the channel to a former leader
 # How long a call waits at a member that knows no leader. Elections take about a second; longer than this the member is
@@ -113,7 +113,7 @@ class LeaderClient:
         local: Local,
         timeout: float | None,
     ) -> Any:
-        """Have the leader, here or elsewhere, answer one call. Raises ApiError.
+        """Run a call on the leader, which may be this member. Raises ApiError.
 
         `request`: the message, or a function that builds it, for callers whose `local` does not need it.
         """
@@ -277,7 +277,7 @@ class LeaderClient:
 def _is_repeatable(method: str, request: object) -> bool:
     if method == "Patch":
         assert isinstance(request, pb.PatchRequest)
-        return request.format != pb.PatchRequest.JSON  # "add to a list" twice adds two
+        return request.format != pb.PatchRequest.JSON  # repeating a JSON patch could append an item twice
     return method in _REPEATABLE
 
 

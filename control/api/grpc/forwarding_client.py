@@ -75,7 +75,7 @@ class ForwardingClient:
 
     @property
     def broken(self) -> bool:
-        """Whether nothing can be sent here any more."""
+        """Whether this stream has stopped accepting calls."""
         return self._ending
 
     async def call(
@@ -121,7 +121,7 @@ class ForwardingClient:
         return RESPONSES[method].FromString(answer.response)
 
     async def retire(self) -> None:
-        """Take no more calls, and give the leader a moment to answer those it has.
+        """Stop accepting calls, and wait briefly for the leader to answer the pending calls.
 
         A leader that has been silent for a while is probably dead, so repeatable calls do not wait for it.
         """

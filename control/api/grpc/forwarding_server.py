@@ -1,7 +1,7 @@
-"""The leader's end of the streams on which the other members bring their clients' writes (see `forwarding_client`).
+"""The leader's end of the streams on which other members forward writes (see `forwarding_client`).
 
-Every write is a task of its own, as if it had come by a separate call: it has its caller, its deadline, its outcome and
-its place in the metrics, and a slow one delays no other. Answers that are ready together leave in one message.
+Each write runs in its own task, like a separate call, with its own caller, deadline, outcome and metrics. A slow write
+does not delay the others. Responses that are ready at the same time are sent in one message.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger("control.api")
 
-MESSAGE_BYTES: Final = 1 << 20  # of answers gathered into one message
+MESSAGE_BYTES: Final = 1 << 20  # the size limit of a batch of responses
 
 Method = tuple[type[Message], Callable[[Any, Caller], Awaitable[Message]]]
 

@@ -29,7 +29,7 @@ class SimulationServicer(simulation_pb2_grpc.SimulationServicer):
         self._calls = calls
 
     async def Simulate(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        request: Any = None  # the one that the next response answers
+        request: Any = None  # the request that the next response answers
 
         async def receive() -> simulation_pb2.SimulationRequest | None:
             nonlocal request

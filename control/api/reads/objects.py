@@ -329,7 +329,7 @@ class ObjectReader:
             await self._context.indexed(resource)
 
     async def reached(self, revision: int) -> None:
-        """Let a member that lags behind catch up with a revision that its client saw elsewhere. Raises StoreError."""
+        """Wait until this member has applied a revision that the client saw on another member. Raises StoreError."""
         if revision > self._context.store.revision:
             await self._context.barrier.wait()
             if revision > self._context.store.revision:

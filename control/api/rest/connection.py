@@ -29,7 +29,8 @@ from control.api.rest.responses import Response
 log = logging.getLogger("control.api")
 
 HEADERS_LIMIT: Final = 256
-REQUEST_BUFFER_BYTES: Final = 64 << 10  # bytes of an ordinary request, and of requests that may wait for their turn
+# The size limit of an ordinary request, and of pipelined requests that are waiting.
+REQUEST_BUFFER_BYTES: Final = 64 << 10
 SLOW_REQUEST_S: Final = 1.0  # the time in which all parts of an ordinary request must arrive
 INLINE_BODY_BYTES: Final = 16 << 10  # a body up to this size is sent in one write with its headers
 WRITE_CHUNK_BYTES: Final = 256 << 10  # a long body is encrypted and sent at this many bytes per event loop iteration
@@ -219,7 +220,7 @@ class Connection(asyncio.Protocol):
                 log.exception("cannot send the response to %s %s", request.method, request.target)
                 self._close()
                 return
-            del request  # an idle connection holds nothing
+            del request  # free the request while the connection is idle
             self.under_way = False
             self._received = b""
             if self._finishing:
@@ -253,7 +254,7 @@ class Connection(asyncio.Protocol):
         if transport is None:
             return
         self._detach()
-        transport.resume_reading()  # first: aiohttp may pause it again
+        transport.resume_reading()  # before the handover, because aiohttp may pause reading again
         transport.set_protocol(successor)
         successor.connection_made(transport)
         successor.data_received(self._received)

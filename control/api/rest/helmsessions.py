@@ -31,7 +31,7 @@ class _Document(msgspec.Struct):
 
 
 class _Operation(NamedTuple):
-    record: str  # the name of the Secret or ConfigMap whose write began it
+    record: str  # the name of the Secret or ConfigMap whose write began the operation
     revision: int
     began: float
 

@@ -53,7 +53,7 @@ class RequestMetrics:
 
     def __init__(self, registry: CollectorRegistry, kinds: Registry) -> None:
         self._kinds = kinds
-        self._custom: set[Series] = set()  # those of custom kinds, which are dropped with their kind
+        self._custom: set[Series] = set()  # the series of custom kinds, which are dropped with their kind
         self._requests: dict[tuple[Series, int], int] = {}
         self._times: dict[Series, list[float]] = {}  # a count for each bucket, the rest, and the sum of seconds
         self._in_flight: dict[Series, int] = {}

@@ -29,7 +29,7 @@ _VALIDATION: Final = {
     "Ignore": pb.WriteOptions.IGNORE,
     "Warn": pb.WriteOptions.WARN,
     "Strict": pb.WriteOptions.STRICT,
-    "": pb.WriteOptions.WARN,  # what Kubernetes does when nothing is asked for
+    "": pb.WriteOptions.WARN,  # Kubernetes' default
 }
 _PROPAGATION: Final = {
     "": pb.DeleteRequest.PROPAGATION_UNSPECIFIED,

@@ -104,7 +104,7 @@ class Request:
         return True
 
     def leave(self) -> None:
-        """Free the seat, if it has one."""
+        """Release the request's flow control seat, if it holds one."""
         seat, self.seat = self.seat, None
         if seat is not None:
             seat.leave(self.seated)

@@ -21,8 +21,10 @@ from control.api.rest.negotiation import JSON_TYPE, PLAIN, PROTOBUF_TYPE, YAML_T
 from control.api.rest.request import Request
 from steersman.errors import ApiError
 
-GZIP_ABOVE: Final = 128 << 10  # bytes: below, compressing takes longer than a fast network saves (Kubernetes' bound)
-GZIP_LEVEL: Final = 1  # Kubernetes' too: lists shrink to a tenth at 100 MB/s; better levels hold the loop up for longer
+# In bytes, as in Kubernetes. Compressing a smaller body takes more time than it saves on a fast network.
+GZIP_ABOVE: Final = 128 << 10
+# As in Kubernetes. Lists shrink to a tenth at 100 MB/s, and higher levels would block the event loop for longer.
+GZIP_LEVEL: Final = 1
 WARNING_LIMIT: Final = 256  # characters per warning, if they do not all fit
 WARNINGS_LIMIT: Final = 4096  # characters in all warnings together, which is as much as proxies allow
 INTERACTIVE_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")

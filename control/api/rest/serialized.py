@@ -16,7 +16,7 @@ class SerializedObjects:
     def __init__(self, capacity: int) -> None:
         """`capacity` counts stored and serialized bytes: 64 MiB hold about 8,000 pods."""
         self._capacity = capacity
-        self._items: dict[bytes, bytes] = {}  # by stored bytes, which keep their hash
+        self._items: dict[bytes, bytes] = {}  # keyed by the stored bytes, whose hash Python caches
         self._size = 0
         self._overflow = 0  # bytes that did not fit since the cache became full
 

@@ -186,7 +186,7 @@ class SharedChunks:
     def __init__(self, selection: Selection, encoder: EventEncoder) -> None:
         self._selection = selection
         self._encoder = encoder
-        self._revisions = 0, 0  # the first and the last in `_chunk`
+        self._revisions = 0, 0  # the first and the last revision in `_chunk`
         self._chunk: bytes | None = None
 
     def send(self, transport: Any, events: Sequence[Event]) -> bool:

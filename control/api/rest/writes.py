@@ -63,7 +63,8 @@ class WriteHandlers:
         if representation.kind is not WHOLE and target.resource.virtual:
             raise not_acceptable()  # reviews have no metadata of their own
         data = await bodies.read_object(request)
-        if is_helm(_agent(request)) and is_record(data):  # it begins an operation, even while another is under way
+        # A release record always starts a new operation, even while another is in progress.
+        if is_helm(_agent(request)) and is_record(data):
             options = write_options(query, _agent(request), "CreateOptions")
         resource, handlers = target.resource, self._handlers
 
@@ -158,7 +159,7 @@ class WriteHandlers:
     ) -> Response:
         """Delete the objects that match the list options."""
         options = list_options(query)
-        selection_of(target, options)  # refuses what cannot be parsed
+        selection_of(target, options)  # rejects malformed selectors
         message = pb.DeleteCollectionRequest(
             list=pb.ListRequest(
                 type=type_of(target),

@@ -15,7 +15,7 @@ Document = dict[str, Any]
 
 
 class Mutator(NamedTuple):
-    """Something that changes objects: a webhook or a policy.
+    """A mutating webhook or policy.
 
     Attributes:
         change: changes `request.document`; returns whether it applied to the request. Raises ApiError.

@@ -132,7 +132,10 @@ class Policies:
             self._apply_actions(policy, request, failure, audited)
 
     def _apply_actions(self, policy: _BoundPolicy, request: Request, failure: Failure, audited: list[Document]) -> None:
-        """Do what the binding says about a failure; `audited` collects the failures for the audit log. Raises ApiError."""
+        """Apply the binding's validation actions to a failure.
+
+        `audited` collects failures for the audit log. Raises ApiError.
+        """
         if failure.broken and policy.spec.get("failurePolicy") == "Ignore":
             return
         actions = policy.binding_spec.get("validationActions", ())

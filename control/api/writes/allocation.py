@@ -68,7 +68,7 @@ class Allocator:
         self._next_cidr: dict[ipaddress.IPv4Network, int] = {}
 
     def check_requested(self, resource: Resource, document: Document) -> None:
-        """Refuse an address that this cluster cannot give. Raises ApiError Invalid.
+        """Reject a requested address that this cluster cannot allocate. Raises ApiError Invalid.
 
         Kubernetes allocates before it validates, so this refusal comes before those of validation.
         """
@@ -110,7 +110,7 @@ class Allocator:
         unavailable.
         """
         if dry_run and resource.qualified == "nodes" and not document.get("spec", {}).get("podCIDR"):
-            return NOTHING  # in Kubernetes a node has no range before a controller gives it one
+            return NOTHING  # in Kubernetes, a controller assigns the pod CIDR later
         return await self.on_update(resource, {}, document)
 
     async def on_update(self, resource: Resource, old: Document, document: Document) -> Allocation:

@@ -119,7 +119,7 @@ def _covers(budget: Document, pod: Document) -> bool:
         selector = msgspec.convert(budget["spec"].get("selector"), LabelSelector | None)
         return from_label_selector(selector).matches(pod["metadata"].get("labels", {}))
     except (ValueError, msgspec.ValidationError):
-        return False  # such a selector was refused when it was written
+        return False  # validation rejects malformed selectors
 
 
 def can_evict_unready(budget: Document, pod: Document) -> bool:

@@ -191,7 +191,7 @@ def _type_of(config: Document) -> tuple[str, str]:
 
 
 def _check_type(resource: Resource, config: Document, subresource: str) -> None:
-    """Check the kind of an applied configuration.
+    """Raise ApiError 400 if an apply configuration's kind or version differs from the request's.
 
     Raises ApiError 400 when a configuration is of another kind than the request.
     """

@@ -29,7 +29,7 @@ from steersman.errors import ApiError, not_found
 from steersman.undoing import CONFIRM_ALL, Loss, Undoing
 from steersman.v1 import objects_pb2 as pb
 
-FORECAST_SHARE: Final = 2 / 3  # of the request's timeout; the rest is for the writes
+FORECAST_SHARE: Final = 2 / 3  # the simulation's share of the request timeout; the rest is for the writes
 # Clients that do not know `Undoing.confirmation` show this conflict.
 UNCONFIRMED: Final = "the undo may delete data or other objects, and needs confirmation: `steer undo --yes`"
 
@@ -115,7 +115,7 @@ class UndoCall:
         )
 
     def _may_patch(self, timeline: Timeline) -> bool:
-        """Called from the planner's thread."""
+        """Return whether the caller may get and patch the object. The planner's thread calls this."""
         return in_loop(self._loop, lambda: self._may("get", timeline) and self._may("patch", timeline))
 
     def _may(self, verb: str, timeline: Timeline) -> bool:

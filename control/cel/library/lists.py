@@ -17,7 +17,7 @@ from control.cel.values import NONE, EvaluationError, Optional, checked_int
 def _sum(values: list[Any]) -> Any:
     if not values:
         return 0
-    if isinstance(values[0], str | bytes | list):  # which Python would concatenate
+    if isinstance(values[0], str | bytes | list):  # Python's + would concatenate these
         raise EvaluationError("no such overload: sum")
     total = values[0]
     for value in values[1:]:

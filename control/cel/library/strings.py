@@ -20,7 +20,7 @@ STEPS_PER_MATCH: Final = 10  # for each result of findAll
 
 
 def _charge_match(frame: list[Any], text: str, pattern: str, *_: Any) -> None:
-    """Pay for compiling a pattern, once in a run, and for matching, which is slower with a large program."""
+    """Charge the budget for matching a pattern, in proportion to its size. Compiling is charged once per run."""
     charge(frame, text, pattern)
     size = pattern_size(pattern)
     if pattern not in frame[PATTERNS]:

@@ -28,7 +28,7 @@ NAME: Final = "endpointslice-mirroring-controller"
 MANAGED_BY: Final = "endpointslicemirroring-controller.k8s.io"
 SKIP_LABEL: Final = "endpointslice.kubernetes.io/skip-mirror"
 LEADER_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
-ADDRESSES_MAX: Final = 1000  # of one slice, as Kubernetes mirrors them
+ADDRESSES_MAX: Final = 1000  # per slice, as in Kubernetes
 
 Document = dict[str, Any]
 Ports = tuple[tuple[str, int | None, str, str | None], ...]

@@ -39,8 +39,8 @@ from steersman_common.nodebalancer import (
 
 NAME: Final = "node-lb-controller"
 CLOUD_FINALIZER: Final = "service.kubernetes.io/load-balancer-cleanup"  # cloud controllers add it before they begin
-MAX_NODES: Final = 64  # that serve one Service: every node receives every Service's status
-NAMED_NODES: Final = 3  # in a message
+MAX_NODES: Final = 64  # per Service, because every node receives every Service's status
+NAMED_NODES: Final = 3  # the most nodes that a message names
 HAS_ADDRESS: Final = "True"  # the condition's status while at least one port is served
 
 
@@ -112,7 +112,10 @@ def _name(port: ServicePort | PortStatus) -> str:
 
 
 def _port_owners(services: list[Service]) -> dict[str, str]:
-    """The key of the Service that gets each port: the Service that has it now, then the proxies, then the oldest."""
+    """Map each port to the key of its Service.
+
+    The current owner has priority, then the proxies' Service, then the oldest Service.
+    """
     owners: dict[str, str] = {}
     for service in services:
         served = {_name(port) for entry in service.status.load_balancer.ingress for port in entry.ports}
@@ -137,7 +140,10 @@ def _port_problem(service: Service, port: ServicePort, view: View, owners: Mappi
 
 
 def _candidates(service: Service, view: View) -> list[Host]:
-    """The nodes that should serve. If none is ready or has endpoints, all remain, so that the Service keeps its ports."""
+    """Return the nodes that should serve a Service.
+
+    Ready nodes with endpoints are preferred. Other nodes are the fallback, so that the Service keeps its ports.
+    """
     hosts = [host for host in view.hosts if service.spec.load_balancer_ip in ("", host.address)]
     hosts = [host for host in hosts if host.ready] or hosts
     hosts = [host for host in hosts if host.name in view.serving.get(service.key, ())] or hosts
@@ -250,7 +256,7 @@ def _host(node: Node | None) -> Host | None:
 
 
 def _marked(service: Service) -> tuple[str, ...]:
-    """The index "on nodes": Services that want an address, or still have this controller's condition."""
+    """Index the Services that need an address or still have this controller's condition."""
     return (ALL,) if balanced(service) or condition_of(service) is not None else ()
 
 
@@ -313,7 +319,10 @@ class NodeBalancerController(Controller[str, View]):
         return View(services, tuple(filter(None, map(_host, nodes))), serving=serving, taken=taken)
 
     def _serving(self, service: Service) -> frozenset[str]:
-        """Terminating pods count while they serve: clients still have their node's address."""
+        """Return the nodes with serving endpoints.
+
+        Terminating pods count, because clients still use their node's address.
+        """
         return frozenset(
             endpoint.node_name
             for endpoint_slice in self._slices.by_index("service", service.key)

@@ -19,7 +19,7 @@ from steersman.types import Lease, Namespace, Node
 NAME: Final = "node-lease-controller"
 NAMESPACE: Final = "kube-node-lease"
 RENEW_S: Final = 60.0  # how old a live node's renewal time may be; each renewal is a write
-DURATION_S: Final = 240  # four renewals, as a kubelet's
+DURATION_S: Final = 240  # four renewal intervals, as for a kubelet
 
 
 @dataclass(frozen=True, slots=True)

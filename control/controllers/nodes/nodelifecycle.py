@@ -61,7 +61,7 @@ CONDITION_TAINTS = {  # condition type -> taint when it is True
 MANAGED_TAINTS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
 REUNION_S = 0.01  # extra time per node for all agents to reconnect to a new leader
 HEARTBEATS_PER_S = 100.0  # the rate that a leader handles cheaply
-HEARTBEATS_PER_LEASE = 4  # at least, however large the cluster is
+HEARTBEATS_PER_LEASE = 4  # the minimum, for any cluster size
 
 
 def heartbeat_period(nodes: int, lease_s: float, shortest_s: float = 1.0) -> float:

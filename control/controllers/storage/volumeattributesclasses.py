@@ -26,7 +26,7 @@ FINALIZER: Final = "kubernetes.io/vac-protection"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A class, and whether anything uses it; looked up only when the class is being deleted."""
+    """A VolumeAttributesClass. `used` is computed only while the class is being deleted."""
 
     attributes_class: VolumeAttributesClass
     used: bool = False

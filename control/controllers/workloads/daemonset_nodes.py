@@ -21,9 +21,10 @@ from control.views import DaemonSet, Pod, PodSpec
 from steersman.types import Node, View
 from steersman.types.core import Taint, Toleration
 
-GENERATION: Final = "deprecated.daemonset.template.generation"  # annotation; its pods have the number as a label
+# An annotation of the DaemonSet. Its pods have the same number in a label.
+GENERATION: Final = "deprecated.daemonset.template.generation"
 GENERATION_LABEL: Final = "pod-template-generation"
-TOLERATED: Final = (  # by all pods of DaemonSets
+TOLERATED: Final = (  # the tolerations that all DaemonSet pods get
     (NOT_READY, NO_EXECUTE),
     (UNREACHABLE, NO_EXECUTE),
     ("node.kubernetes.io/disk-pressure", NO_SCHEDULE),

@@ -171,7 +171,7 @@ def surplus(job: Job, active: Sequence[Pod], desired: int) -> list[Pod]:
     to_delete: list[Pod] = []
     if indexed(job):
         seen_indexes: set[int] = set()
-        for pod in reversed(ranked):  # of two with one index, the more advanced one stays
+        for pod in reversed(ranked):  # if two pods have the same index, keep the more advanced pod
             index = index_of(pod)
             if index is None or index >= (job.spec.completions or 0) or index in seen_indexes:
                 to_delete.append(pod)

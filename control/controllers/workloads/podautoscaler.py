@@ -140,7 +140,7 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
             updated, conditions.build(updated, condition.type, state, condition.reason, condition.message, now)
         )
     document: dict[str, Any] = {
-        "observedGeneration": autoscaler.metadata.generation or None,  # the API counts none for this kind
+        "observedGeneration": autoscaler.metadata.generation or None,  # the API sets no generation for this kind
         "currentReplicas": view.scale.spec_replicas if view.scale is not None else status.current_replicas,
         "desiredReplicas": outcome.desired,
         "conditions": conditions.documents(updated),

@@ -35,7 +35,7 @@ def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:
 
 
 class PodCounts:
-    """Counts the pods that objects of one kind control, following the cache `pods` from now on."""
+    """Counts pods by controlling owner, for owners of one kind. It subscribes to the `pods` cache."""
 
     def __init__(self, pods: Cache[Pod], kind: type[KubeObject]) -> None:
         self._kind = kind

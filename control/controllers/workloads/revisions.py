@@ -101,7 +101,7 @@ def record(
         digest = current.metadata.labels.get(HASH_LABEL, current.name)
         return History(current.name, digest, owner.status.collision_count or 0, tuple(owned))
     collisions = owner.status.collision_count or 0
-    if same_name is not None:  # with another template, or of another owner
+    if same_name is not None:  # a revision with another template or owner already has the name
         collisions += 1
     name, digest = _name(owner, collisions)
     if not owner.deleting:

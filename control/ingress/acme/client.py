@@ -29,7 +29,7 @@ from steersman.version import VERSION
 REQUEST_TIMEOUT_S: Final = 15
 ORDER_TIMEOUT_S: Final = 180
 POLL_S: Final = 1.0
-NONCE_ATTEMPTS: Final = 5  # each of which the library repeats once
+NONCE_ATTEMPTS: Final = 5  # the library also retries each attempt once
 RATE_LIMITED_S: Final = 3600.0  # if the CA does not say how long
 
 Publish = Callable[[Collection[Challenge]], Awaitable[None]]

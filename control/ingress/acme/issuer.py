@@ -92,7 +92,7 @@ class Issuer:
         self._first_seen: dict[str, float] = {}
         self._changed = asyncio.Event()
         self._challenges: Collection[Challenge] = ()
-        self._silent_nodes: Sequence[str] = ()  # that did not answer the latest challenges
+        self._silent_nodes: Sequence[str] = ()  # nodes that did not answer the latest challenges
         self._reported: dict[tuple[str, str], tuple[str, float]] = {}  # message and time, by Secret and object
         self._account: Account | None = None
 
@@ -278,7 +278,7 @@ class Issuer:
         probed = next(iter(challenges))
         port = next((port.number for host, port in self._challenge_ports() if host == probed.host), HTTP_PORT)
         self._silent_nodes = await wait_for_proxies(probed, port, self._nodes()[:PROBED_NODES])
-        await asyncio.sleep(MIN_PAUSE_S)  # for the nodes that were not asked
+        await asyncio.sleep(MIN_PAUSE_S)  # give the nodes that were not probed time to get the routes
 
     # --- reporting ---
 

@@ -18,8 +18,10 @@ MINUTE, HOUR, DAY = 60, 3600, 86400
 BACKOFF_S: Final = (MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, HOUR, 2 * HOUR, 4 * HOUR, 6 * HOUR)
 RETRY_GAP_S: Final = 10  # between attempts that a user asks for
 MAX_RETRY_AFTER_S: Final = 7 * DAY
-MAX_ORDERS, MAX_NAMESPACE_ORDERS, ORDER_WINDOW_S = 140, 70, 3 * HOUR  # of 300; an attempt can place two orders
-MAX_DUPLICATES, DUPLICATE_WINDOW_S = 4, 7 * DAY  # of 5 certificates for the same hosts; the fifth is for a renewal
+# Let's Encrypt allows 300 orders, and one attempt can place two.
+MAX_ORDERS, MAX_NAMESPACE_ORDERS, ORDER_WINDOW_S = 140, 70, 3 * HOUR
+# Let's Encrypt allows 5 certificates for the same hosts. The fifth is reserved for a renewal.
+MAX_DUPLICATES, DUPLICATE_WINDOW_S = 4, 7 * DAY
 MAX_ENTRIES, MAX_MESSAGE = 800, 700  # a ConfigMap holds 1 MiB
 
 

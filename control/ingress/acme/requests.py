@@ -22,7 +22,7 @@ from steersman.types.proxy import Chain, Port
 ENABLED: Final = "steersman.io/acme"  # an annotation; "false" leaves the object's Secrets alone
 RETRY: Final = "steersman.io/acme-retry"  # an annotation; a new value ends the back-off
 CERT_MANAGER: Final = ("cert-manager.io/issuer", "cert-manager.io/cluster-issuer")  # annotations
-MAX_HOSTS: Final = 100  # of one certificate, at Let's Encrypt
+MAX_HOSTS: Final = 100  # Let's Encrypt's limit per certificate
 SHARED_PORT: Final = Port(number=HTTP_PORT, chains=(Chain(name=PLAIN, table=HTTP),))
 
 

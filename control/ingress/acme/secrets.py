@@ -22,8 +22,8 @@ DIGEST: Final = "steersman.io/acme-digest"
 DIRECTORY: Final = "steersman.io/acme-directory"
 CERT_MANAGER: Final = "cert-manager.io/certificate-name"
 CERTIFICATE, KEY = "tls.crt", "tls.key"
-RENEW_AT: Final = 2 / 3  # of the lifetime, which leaves a month of a 90-day certificate for retries
-URGENT_AT: Final = 9 / 10  # from here on, renewing some hosts is better than letting all expire
+RENEW_AT: Final = 2 / 3  # a fraction of the lifetime; a 90-day certificate then has a month left for retries
+URGENT_AT: Final = 9 / 10  # after this fraction, renewing only some hosts is better than letting all expire
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class Certificate:
     directory: str
 
     def at(self, fraction: float) -> dt.datetime:
-        """When this fraction of the lifetime has passed."""
+        """Return the time at which this fraction of the lifetime has passed."""
         return self.not_before + (self.not_after - self.not_before) * fraction
 
 

@@ -99,7 +99,7 @@ CORS_HEADERS: Final = (
 )
 CORS_MAX_AGE_S: Final = 1_728_000
 CORS_ORIGIN: Final = re.compile(r"[a-z]+://(\*\.)?[-.A-Za-z0-9]+(:[0-9]+)?|\*|null")
-BURST: Final = 5  # times the limit
+BURST: Final = 5  # the burst size, as a multiple of the rate limit
 IDLE_S: Final = 300.0  # without an annotation; nginx ends a request after 60 s of silence, and open WebSockets with it
 SIZE_SHIFTS: Final = {"": 0, "k": 10, "m": 20, "g": 30}
 MAX_SIZE: Final = 1 << 62  # bytes; Envoy compares a Content-Length as a signed 64-bit number
@@ -124,8 +124,8 @@ class Settings:
     rewrite_target: str = ""
     upstream_vhost: str = ""
     app_root: Redirect | None = None
-    ssl_redirect: bool = True  # where there is a certificate
-    force_ssl_redirect: bool = False  # everywhere
+    ssl_redirect: bool = True  # for hosts with a certificate
+    force_ssl_redirect: bool = False  # for all hosts
     ssl_passthrough: bool = False
     from_to_www_redirect: bool = False
     canary: Canary | None = None

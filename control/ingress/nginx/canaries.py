@@ -19,7 +19,7 @@ from control.ingress.rules import Rule, with_header
 from steersman.types.proxy import Backend, HashBy, HeaderChanges, Route, TextMatch
 
 MIN_TOTAL: Final = 100
-BY_COOKIE, BY_HEADER, BY_SESSION = 2, 4, 6  # the urgency of each rule; the gaps are for redirects to HTTPS
+BY_COOKIE, BY_HEADER, BY_SESSION = 2, 4, 6  # the priority of each rule; the gaps are for redirects to HTTPS
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,8 @@ from steersman.types.proxy import Redirect, Rewrite, Route
 OWN_ORIGIN: Final = "${scheme}://${http_host}"
 URL: Final = re.compile(r"(https?|\$\{scheme\})://([^/?#]+?)(?::([0-9]{1,5}))?((?:[/?#]|\$\{\d\}).*)?")
 GROUP: Final = re.compile(r"\$\{([0-9])\}")
-OWN_QUERY: Final = re.compile(r"(\$\{is_args\}|\?)\$\{(args|query_string)\}\??$")  # it is kept anyway
+# Matches a target's reference to the request's query, which is kept anyway.
+OWN_QUERY: Final = re.compile(r"(\$\{is_args\}|\?)\$\{(args|query_string)\}\??$")
 
 
 def redirect(reader: Annotations, constants: Mapping[str, str]) -> Redirect | None:

@@ -22,7 +22,7 @@ Series = Callable[[Document], Iterable[Sample]]
 
 GAUGE, COUNTER = "gauge", "counter"
 NO_LABELS: Final[Labels] = {}
-STATES: Final = ("true", "false", "unknown")  # of conditions
+STATES: Final = ("true", "false", "unknown")  # the values of a condition's status
 _ESCAPES: Final = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 _BYTES: Final = ("memory", "storage", "ephemeral-storage")
 
@@ -168,7 +168,7 @@ def amounts(quantities: Mapping[str, Any] | None) -> Iterable[tuple[str, str, fl
 
 
 def resources(*path: str) -> Series:
-    """The quantities of a map at a path."""
+    """Build a series with one sample for each quantity in the resource map at `path`."""
     find = at(*path)
     return lambda document: (
         ({"resource": name, "unit": unit}, amount) for name, unit, amount in amounts(find(document))

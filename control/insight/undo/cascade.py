@@ -1,4 +1,4 @@
-"""Finds what a change's deletions took with them: a namespace's contents, a definition's objects, and dependents.
+"""Finds the objects that a change deleted indirectly: namespace contents, custom resources and dependents.
 
 A controller's write names only the latest revision that woke the controller, which may belong to another change. So
 these objects are recognized by their relation to a deleted object instead.
@@ -20,13 +20,18 @@ MAX_REPLICAS: Final = 10_000  # pods of one StatefulSet that are looked up; `rep
 
 
 def is_cleaner(actor: str) -> bool:
-    """Whether an actor deletes objects after their owner, namespace or definition. The last has the member's name."""
+    """Return whether an actor performs cascading deletions.
+
+    These actors are the garbage collector, the namespace controller, and the CRD controller, which uses the member's
+    name.
+    """
     return actor in (namespace.NAME, garbagecollector.NAME) or actor.startswith(MEMBER_PREFIX)
 
 
 def cascade(view: View, change: Change) -> Iterator[tuple[Timeline, Version]]:
     """The writes by which controllers deleted or orphaned objects because of a change."""
-    deleted: dict[str, range] = {}  # by key and by UID: the revisions in which its dependents can be deleted
+    # For each deleted object, by key and by UID: the revisions in which its dependents can be deleted.
+    deleted: dict[str, range] = {}
 
     def note(timeline: Timeline, version: Version) -> None:
         if version.before is not None and (version.starts_deletion or version.after is None):

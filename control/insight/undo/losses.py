@@ -57,7 +57,7 @@ def confirmation_of(change: Change, plan: Sequence[Inverse], doomed: Sequence[Do
 
 
 def _may_delete(entry: Inverse) -> bool:
-    """Whether an entry can lead to deletions. The others may proceed without a forecast."""
+    """Return whether an entry can cause deletions. If it cannot, it needs no forecast."""
     step = entry.step
     if step.action in ("delete", "none"):
         return step.action == "delete"

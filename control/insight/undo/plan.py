@@ -131,7 +131,7 @@ class _Planner:
         return msgspec.structs.replace(entry, uid=now["metadata"]["uid"])
 
     def _revert(self, timeline: Timeline, writes: Sequence[Version]) -> Inverse | None:
-        """Revert the fields that the change wrote, and restore the owner references that it cost the object."""
+        """Revert the fields that the change wrote, and restore the owner references that it removed."""
         now, resource, result = timeline.now, timeline.resource, writes[-1].after
         edits = [write for write in writes if is_person(write.actor)]
         if not edits and (now is None or timeline.is_generated(writes[0].before or now)):
@@ -193,7 +193,7 @@ class _Planner:
         return Inverse(timeline.key, step, now["metadata"]["uid"], patch=patch)
 
     def _is_back(self, timeline: Timeline, saved: Document, revision: int) -> bool:
-        """Whether the existing object is the deleted one, which an undo or a controller has recreated."""
+        """Return whether an undo or a controller has already recreated the deleted object."""
         creation, now = timeline.creation, timeline.now
         if creation is None or now is None:
             return False
@@ -246,7 +246,7 @@ def _is_status(timeline: Timeline, version: Version) -> bool:
 
 
 def _is_incidental(timeline: Timeline, version: Version, keys: Sequence[str]) -> bool:
-    """Whether a write is bookkeeping for another object. `keys` are those of its transaction."""
+    """Return whether a write is bookkeeping for another object. `keys` are all keys of the write's transaction."""
     resource = timeline.resource.qualified
     if resource == TRASH:
         return change_undone_by(version.actor) > 0 or not is_person(version.actor)
@@ -318,7 +318,10 @@ def _patched_paths(patch: Document | None) -> tuple[str, ...]:
 
 
 def _sparing_release(entry: Inverse) -> Inverse:
-    """Only Helm changes the records of a release. A deleted record may be recreated, unless it would block upgrades."""
+    """Add a conflict to an entry that would change a Helm release record.
+
+    A deleted record may be recreated, unless it would block upgrades.
+    """
     about, action = entry.step.object, entry.step.action
     release = helmreleases.release_of(about.name) if about.kind in ("Secret", "ConfigMap") else ""
     labels = entry.document["metadata"].get("labels", {}) if entry.document else {}

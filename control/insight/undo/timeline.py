@@ -91,7 +91,7 @@ class Version:
         return was_alive and (self.after is None or is_terminating(self.after))
 
     def blame(self) -> str:
-        """The conflict that this write causes."""
+        """The conflict message that names this write and its author."""
         return f"{writer(self.actor)} has changed it since (revision {self.revision})"
 
 
@@ -141,7 +141,10 @@ class Timeline:
         return [version for version in self.versions if version.revision > revision and is_person(version.actor)]
 
     def containers(self, document: Document) -> set[str]:
-        """The objects whose deletion deletes this one: its namespace and definition by key, and its owners by UID."""
+        """Return the objects whose deletion cascades to this object.
+
+        Its namespace and CRD are identified by key, and its owners by UID.
+        """
         keys = {f"/core/namespaces/{self.namespace}", DEFINITIONS.key("", self.resource.qualified)}
         return keys | {owner["uid"] for owner in owners_of(document)}
 

@@ -120,7 +120,7 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> tuple[str, str]
 
 
 def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
-    """Whether a claim has a volume that pods can mount."""
+    """Explain whether a claim has a volume that pods can mount."""
     if claim.status.phase == "Lost":
         yield Explanation(
             grade=Grade.WRONG,

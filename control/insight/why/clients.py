@@ -49,7 +49,7 @@ def _unusable_client(view: View, client: Pod | None, namespace: str, name: str) 
 
 
 class _Connection:
-    """The checks of one client and one Service. `steps` collects what passed, and what was not checked."""
+    """Checks the path from one client to one Service. `steps` collects the passed and skipped checks."""
 
     def __init__(self, view: View, service: Service, client: Pod) -> None:
         self._view = view
@@ -134,7 +134,10 @@ class _Connection:
             self._connected.append(str(port.port))
 
     def _connect(self, port: ServicePort, pods: Sequence[Pod]) -> tuple[Outcome | None, dict[str, Outcome]]:
-        """The outcomes for the cluster IP, and for each pod by name. Those that prove nothing are left out."""
+        """Try to connect, and return the outcomes for the cluster IP and by pod name.
+
+        Inconclusive outcomes are omitted.
+        """
         service, step = self._service, f"connection to port {port.port}"
         namespace = self._view.get(Namespace, "", service.namespace)
         in_mesh = Unchecked("the mesh's proxy accepts every connection itself")
@@ -165,7 +168,7 @@ class _Connection:
         client, number = self._client, listeners.target_port(pod, port)
         verdict = connections.between(self._view, client, pod, port.protocol, number)
         attempt = f"a connection to port {number} of pod {pod.name} fails ({outcome})"
-        if outcome is Outcome.REFUSED:  # policies drop packets, so these have arrived
+        if outcome is Outcome.REFUSED:  # the packets arrived, because a NetworkPolicy would drop them silently
             return (
                 Explanation(grade=Grade.WRONG, state="", cause=attempt, remedy="check that it listens")
                 if listens

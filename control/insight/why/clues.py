@@ -146,7 +146,8 @@ def _script_problem(failure: Failure) -> Clue | None:
 def _missing_file(failure: Failure) -> Clue | None:
     if not re.search(r"no such file|not found|ENOENT|is a directory|EISDIR", failure.line, re.IGNORECASE):
         return None
-    if failure.line.startswith("exec /") and (clue := _script_problem(failure)):  # the line is the runtime's
+    # The container runtime logged this line.
+    if failure.line.startswith("exec /") and (clue := _script_problem(failure)):
         return clue
     files = [mount.mount_path for mount in failure.container.volume_mounts if mount.sub_path]
     unnamed = files if "is a directory" in failure.line.lower() else []  # this error often lacks the path

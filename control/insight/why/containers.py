@@ -30,7 +30,7 @@ KERNEL_ERROR: Final = re.compile(
     r"cgroup|seccomp|apparmor|selinux|not supported|not implemented|no such device", re.IGNORECASE
 )
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
-STOP_CODES: Final = (137, 143)  # of a container that was told to stop
+STOP_CODES: Final = (137, 143)  # the exit codes for SIGKILL and SIGTERM
 SHELL_ERRORS: Final = {126: "is not executable", 127: "was not found in its image"}  # by exit code
 OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
 EVENT_DELAY_S: Final = 300  # repeated events are rate-limited, so the last one can be this old

@@ -25,7 +25,7 @@ from steersman.types.proxy import Route
 from steersman_common import inspections
 from steersman_common.inspections import Outcome, Question, Resolution, Response, Routing, Sockets, Url
 
-MAX_PROXIES: Final = 10  # whose configuration is compared
+MAX_PROXIES: Final = 10  # the most proxies whose configurations are compared
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ class Inspector:
     def sockets(
         self, pods: Sequence[Pod], ports: Callable[[Pod], Sequence[int]], *, owners: bool = False, connect: bool = False
     ) -> list[Sockets | Unchecked]:
-        """What listens in each pod, and whether its `ports` accept connections. See `ListSockets`."""
+        """Return each pod's listening sockets, and whether its `ports` accept connections. See `ListSockets`."""
         questions: list[tuple[str, Question] | Unchecked] = []
         for pod in pods:
             node = pod.spec.node_name

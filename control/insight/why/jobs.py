@@ -18,7 +18,7 @@ from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import CronJob, Job, Pod
 
-START_DELAY_S: Final = 10  # a run that is due for less time may still be about to start
+START_DELAY_S: Final = 10  # a run counts as missed only after this delay
 SIDECAR_DELAY_S: Final = 20  # a sidecar that watches the main container needs less time to exit
 
 

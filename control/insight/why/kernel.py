@@ -10,7 +10,7 @@ from control.insight.why.view import View
 from steersman.types import Node
 from steersman_common.checks.health import judge_host_events
 
-CHECKS: Final = ("kernel", "cgroups")  # of `node/checks`
+CHECKS: Final = ("kernel", "cgroups")  # names of checks in `node/checks`
 
 
 def of_node(view: View, node: Node) -> Iterator[Explanation]:

@@ -18,7 +18,7 @@ from steersman_common.inspections import Outcome, Sockets
 
 MAX_PODS: Final = 10  # checked per Service or workload
 MAX_PORTS: Final = 8  # checked per Service or pod
-PROTOCOLS: Final = ("TCP", "UDP")  # whose sockets nodes list
+PROTOCOLS: Final = ("TCP", "UDP")  # nodes list the sockets of these protocols only
 
 
 class Fault(NamedTuple):
@@ -68,7 +68,7 @@ def fault(sockets: Sockets, protocol: str, number: int) -> Fault | None:
 def of_port(
     view: View, service: Service, port: ServicePort, pods: Sequence[Pod], *, connect: bool = True
 ) -> Explanation:
-    """Whether the pods listen behind a Service's port. A fine explanation has a finding that says what was checked."""
+    """Explain whether the pods listen on a Service's target port. On success, a finding describes the check."""
     target = port.target_port or port.port
     step = f"port {port.port} -> {target}"
     edit = f"steer edit service/{service.name} -n {service.namespace}"

@@ -91,7 +91,7 @@ def _blocking_budget(view: View, pod: Pod) -> Finding | None:
 
 
 def _overlap(view: View, budget: PodDisruptionBudget) -> Explanation | None:
-    """The Eviction API refuses a pod that has two budgets."""
+    """Explain that another budget selects the same pod, which makes the Eviction API refuse to evict it."""
     others = [other for other in view.list(PodDisruptionBudget, budget.namespace) if other.name != budget.name]
     for pod in view.list(Pod, budget.namespace, from_label_selector(budget.spec.selector)) if others else ():
         for other in others:

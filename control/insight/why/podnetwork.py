@@ -13,7 +13,7 @@ from steersman.answers import Finding
 from steersman.types import Node, Pod
 
 CONDITION: Final = "PodNetworkProblem"
-MAX_EXAMINED_NODES: Final = 20  # nodes of one workload or Service
+MAX_EXAMINED_NODES: Final = 20  # per workload or Service
 
 
 def of_node(node: Node) -> Explanation | None:

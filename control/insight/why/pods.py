@@ -20,7 +20,7 @@ from steersman_common.references import claim_names
 MAX_EXAMINED_PODS: Final = 10  # further failing pods usually have the same problem
 MAX_START_S: Final = 120  # without an event that explains it, a longer start is not normal
 MIN_MEMORY_BYTES: Final = 1 << 20  # no container starts with less
-# What ended a pod, by the reason in its condition DisruptionTarget.
+# The cause of a pod's termination, by the reason of its DisruptionTarget condition.
 DISRUPTIONS: Final = {
     "PreemptionByScheduler": "it was preempted by a pod with higher priority",
     "EvictionByEvictionAPI": "it was evicted through the Eviction API, for example by a drain",

@@ -17,8 +17,8 @@ from steersman.types.proxy import Route
 from steersman_common.inspections import Response, Routing, Url
 
 UNREACHABLE: Final = "is unreachable"
-MAX_REQUESTS: Final = 3  # for one URL, each through another node
-MAX_URLS: Final = 3  # of one Ingress or route
+MAX_REQUESTS: Final = 3  # per URL; each request goes through a different node
+MAX_URLS: Final = 3  # per Ingress or route
 
 
 class Request:
@@ -223,7 +223,7 @@ def of_object(
 
 
 def summary(requests: Sequence[Request], served: str, findings: Sequence[Finding] = ()) -> Explanation:
-    """The explanation for an object without faults. It is `served` only if an application responded."""
+    """Explain an object without faults. The text `served` is used only if an application responded without an error."""
     steps = tuple(dict.fromkeys((*findings, *(step for request in requests for step in request.steps))))
     statuses = {request.status: request for request in reversed(requests) if request.status}
     if not statuses:

@@ -21,7 +21,7 @@ from steersman_common import nodebalancer
 UNREACHABLE: Final = "is unreachable"
 WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
 MAX_CANDIDATES: Final = 5  # label sets that are listed for a selector without pods
-MAX_SERVICES: Final = 3  # that are checked for one pod or workload
+MAX_SERVICES: Final = 3  # the most Services that are checked per pod or workload
 
 
 def examine(view: View, service: Service, only_port: str = "") -> Iterator[Explanation]:

@@ -101,7 +101,7 @@ class View:
         return objects if selector is None else [obj for obj in objects if selector.matches(_labels(obj))]
 
     def may_list(self, kind: type[KubeObject] | str, namespace: str) -> bool:
-        """Whether an empty list means that there are no such objects."""
+        """Return whether the caller may list a kind. If not, an empty list proves nothing."""
         resource = self.resource(kind)
         if resource is None:
             return True
@@ -143,7 +143,7 @@ class View:
         return self._tracked_read(resource, lambda: self._source.writes(resource, namespace, name), ())
 
     def current_writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
-        """An object's writes, newest first, without those of deleted objects that had the same name."""
+        """Return an object's writes, newest first. Earlier objects with the same name are excluded."""
         return list(takewhile(lambda write: not write.deleted, self.writes(resource, namespace, name)))
 
     def written(self, revision: int) -> Written | None:

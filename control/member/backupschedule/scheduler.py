@@ -177,12 +177,19 @@ class BackupScheduler:
         return ""
 
     def _tag(self) -> str:
-        """Identifies this cluster. Clusters with the same addresses have the same ID, and copies have the same UIDs."""
+        """Return the backup tag that identifies this cluster.
+
+        It combines the cluster ID and a UID, because clusters with the same addresses share the ID, and copies share
+        UIDs.
+        """
         identity = f"{self._raft_status().cluster_id} {self._context.namespace_uid('kube-system')}"
         return f"schedule={hashlib.sha256(identity.encode()).hexdigest()[:16]}"
 
     def _was_recovered_from(self, cluster_id: str) -> bool:
-        """Whether this cluster continues that one after a lost quorum, and is not a restored copy of it."""
+        """Return whether this cluster was recovered from `cluster_id` after a loss of quorum.
+
+        A restored copy does not count.
+        """
         record = self._store.peek(rebase.ORIGIN)
         origin = msgspec.json.decode(record.value, type=rebase.Origin) if record else None
         return origin is not None and (origin.cluster, origin.how) == (cluster_id, "recovery")

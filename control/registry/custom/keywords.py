@@ -215,7 +215,7 @@ def _check_recursively(raw: Any, value: Any, path: str, errors: ErrorList) -> No
 
 
 def _merge_errors(errors: ErrorList, new_errors: ErrorList) -> None:
-    if len(errors.causes) <= CAUSE_LIMIT:  # further ones would not be shown
+    if len(errors.causes) <= CAUSE_LIMIT:  # further errors would not be shown
         errors.causes += [cause for cause in new_errors.causes[: CAUSE_LIMIT + 1] if cause not in errors.causes]
 
 

@@ -99,7 +99,8 @@ class CustomKind(Resource):
         for name in ("labels", "annotations"):
             if name in metadata and not metadata[name]:
                 del metadata[name]
-        if "deletionTimestamp" in metadata and "uid" in metadata:  # its finalizers must remain removable
+        # A terminating object's finalizers must remain removable.
+        if "deletionTimestamp" in metadata and "uid" in metadata:
             _fill_stored(self.tree, document)
         else:
             self.tree.fill(document)

@@ -21,7 +21,7 @@ from control.registry.custom.sizes import size_of
 from control.registry.custom.values import list_map_key
 from control.registry.fielderrors import ErrorList, at, keyed
 
-OBJECT_BUDGET: Final = 2_000_000  # steps of all rules on one object: a second at the very worst
+OBJECT_BUDGET: Final = 2_000_000  # the steps for all rules on one object, which take at most a second
 REASONS: Final = ("FieldValueRequired", "FieldValueForbidden", "FieldValueInvalid", "FieldValueDuplicate")
 _ABSENT: Final = object()
 

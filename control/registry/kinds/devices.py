@@ -20,10 +20,10 @@ from control.registry.resources import Column, Document, Resource
 from control.registry.tables import created
 
 GROUP: Final = "resource.k8s.io"
-REQUESTS_MAX: Final = 32  # of a claim
-ALTERNATIVES_MAX: Final = 8  # of a request
+REQUESTS_MAX: Final = 32  # per claim
+ALTERNATIVES_MAX: Final = 8  # per request
 SELECTORS_MAX: Final = 32
-DEVICES_MAX: Final = 128  # of a slice
+DEVICES_MAX: Final = 128  # per slice
 EFFECTS: Final = ("NoExecute", "NoSchedule", "None")
 
 _BY_DOMAIN: Final = types.map_of(types.STRING, types.map_of(types.STRING, types.DYN))

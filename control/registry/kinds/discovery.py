@@ -15,7 +15,7 @@ from control.registry.tables import UNSET, created
 
 ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX: Final = 1000
-ADDRESSES_MAX: Final = 100  # of one endpoint
+ADDRESSES_MAX: Final = 100  # per endpoint
 PORTS_MAX: Final = 20_000
 MAX_LISTED_ITEMS: Final = 3  # ports and endpoints that the table lists; the rest are only counted
 

@@ -14,7 +14,7 @@ from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Document, Resource
 from control.registry.tables import created
 
-PARAMETERS_MAX: Final = 512  # of a class
+PARAMETERS_MAX: Final = 512  # per class
 PARAMETERS_LIMIT: Final = 256 << 10  # bytes of all keys and values together
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
 DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"

@@ -18,7 +18,7 @@ from control import cel
 from control.cel import authorizer, types
 from control.registry.fielderrors import ErrorList, at
 
-REQUEST_BUDGET: Final = 2_000_000  # steps of all of a policy's expressions on one request: a second at the very worst
+REQUEST_BUDGET: Final = 2_000_000  # the steps for one policy on one request, which take at most a second
 
 _GROUP_VERSION_KIND = types.Type(
     "object", name="kubernetes.GroupVersionKind", fields=dict.fromkeys(("group", "version", "kind"), types.STRING)
@@ -221,7 +221,7 @@ class Variables(dict[str, Any]):
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A validation that a request fails; `broken`: it could not be evaluated, so the failurePolicy decides."""
+    """A failed validation. `broken` means that it could not be evaluated, so the failurePolicy decides."""
 
     message: str
     reason: str = "Invalid"

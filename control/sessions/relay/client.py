@@ -52,7 +52,7 @@ class RelayClient:
         self._opening: dict[int, asyncio.Future[None]] = {}  # sessions that wait for their Welcome
 
     async def run(self, channel: grpc.aio.Channel, is_current: Callable[[], bool]) -> None:
-        """Relay until the stream ends, or the channel `is_current` no longer. Raises ApiError."""
+        """Relay messages until the stream ends or `is_current` returns False. Raises ApiError."""
         call = relay_pb2_grpc.SessionRelayStub(channel).Relay()
         work = self._read(call, is_current), self._write(call), _while(is_current)
         tasks = [asyncio.create_task(coroutine) for coroutine in work]
@@ -102,7 +102,7 @@ class RelayClient:
         self._settle(answer.session, problem)
 
     def _settle(self, number: int, problem: ApiError | None) -> None:
-        """Let `open` return or fail, if it still waits."""
+        """Complete a pending `open` call, or fail it with `problem`."""
         welcomed = self._opening.get(number)
         if welcomed is None or welcomed.done():
             return

@@ -41,7 +41,7 @@ def _named(marks: Iterable[Mark]) -> list[relay_pb2.ProxyObject]:
 
 
 def apply(state: relay_pb2.ProxyState, feeds: Feeds) -> None:
-    """Make a follower's feeds publish what the leader's do."""
+    """Update a follower's feeds with the leader's proxy configuration."""
     feeds.need_for_proxies(
         ((named.kind, named.key) for named in state.for_edge), ((named.kind, named.key) for named in state.for_mesh)
     )

@@ -100,7 +100,7 @@ class _Stream:
             case "message" if number in self._sessions:
                 try:
                     self._coordinator.take(self._sessions[number], event.message)
-                except Exception as failure:  # which must not end the sessions of other nodes
+                except Exception as failure:  # one session's failure must not end the other sessions
                     self._sessions[number].end(internal_error("Session", failure))
             case "closed" if number in self._sessions:
                 self._forget(self._sessions.pop(number))
@@ -119,7 +119,7 @@ class _Stream:
         self._coordinator.close(session)
 
     def close(self) -> None:
-        """The sessions go on at the follower, which resumes them in its next stream."""
+        """Forget this stream's sessions. The follower keeps them open, and resumes them in its next stream."""
         self.closed.set()
         while self._sessions:
             self._forget(self._sessions.popitem()[1])

@@ -1,8 +1,8 @@
 """Cluster administration with the etcd backend: members can be listed and leadership transferred, but not added.
 
-A member holds no part of the state, so any host with etcd's address and a certificate is a member from when it starts
-until it stops. Snapshots, and changes of etcd's own members, are etcd's business: the error that refuses them names
-etcd's command, with the addresses and files that this member uses itself.
+Members store no state, so any host with etcd's address and a certificate is a member while it runs. Snapshots and
+etcd's own membership are managed with etcd's tools. The error for such a request gives the command to run, with this
+member's addresses and files.
 """
 
 from __future__ import annotations
@@ -90,26 +90,26 @@ class EtcdAdministration:
         await self._election.transfer(to)
 
     async def add_member(self, name: str, address: str) -> NoReturn:
-        """Refused. Raises MembershipError."""
+        """Raise MembershipError, because members join automatically."""
         raise MembershipError(
             f"{name} at {address} does not need to be added, because the cluster uses etcd: start it with the same "
             "--store, and it joins automatically"
         )
 
     async def promote_member(self, name: str) -> NoReturn:
-        """Refused. Raises MembershipError."""
+        """Raise MembershipError, because members do not vote."""
         raise MembershipError(
             f"{name} does not need to be promoted, because the cluster uses etcd and its members do not vote"
         )
 
     async def remove_member(self, name: str) -> NoReturn:
-        """Refused. Raises MembershipError."""
+        """Raise MembershipError, because members leave automatically."""
         raise MembershipError(
             f"{name} does not need to be removed, because the cluster uses etcd: stop it, and it leaves automatically"
         )
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]:
-        """Refused. Raises ElsewhereError."""
+        """Raise ElsewhereError with the etcdctl command that saves a snapshot."""
         raise ElsewhereError(
             f"the cluster uses etcd: back it up with `{self._etcdctl} snapshot save FILE` on the host of "
             f"{self._name}. Verify the file with `etcdctl snapshot status FILE` and restore it with `etcdctl snapshot "

@@ -117,7 +117,7 @@ class EtcdClient:
             await endpoint.channel.close()
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
-        """Read. Raises EtcdError when no member answers."""
+        """Read a range of keys. Raises EtcdError if no member responds."""
         return await self._call_with_failover(
             lambda endpoint: endpoint.kv.Range(request, timeout=CALL_S, metadata=METADATA)
         )
@@ -129,8 +129,9 @@ class EtcdClient:
         )
 
     async def txn(self, request: rpc.TxnRequest, timeout: float = CALL_S) -> rpc.TxnResponse:
-        """Propose once. Raises EtcdUnsureError, EtcdRefusedError, StoreFullError, OverloadedError, ValueError (too
-        large).
+        """Send a transaction without retrying.
+
+        Raises EtcdUnsureError, EtcdRefusedError, StoreFullError, OverloadedError, or ValueError if it is too large.
         """
         return await self._call_once(lambda endpoint: endpoint.kv.Txn(request, timeout=timeout, metadata=METADATA))
 
@@ -159,7 +160,7 @@ class EtcdClient:
         )
 
     async def grant(self, ttl: int) -> rpc.LeaseGrantResponse:
-        """A lease of `ttl` seconds."""
+        """Create a lease of `ttl` seconds."""
         request = rpc.LeaseGrantRequest(TTL=ttl)
         return await self._call_with_failover(
             lambda endpoint: endpoint.lease.LeaseGrant(request, timeout=CALL_S, metadata=METADATA)
@@ -171,7 +172,7 @@ class EtcdClient:
         await self._call_once(lambda endpoint: endpoint.lease.LeaseRevoke(request, timeout=CALL_S, metadata=METADATA))
 
     async def keep_alive(self, lease: int) -> int:
-        """Renew a lease; returns the seconds it has, 0 when it has expired."""
+        """Renew a lease. Return its remaining seconds, or 0 if it has expired."""
 
         async def once(endpoint: Endpoint) -> rpc.LeaseKeepAliveResponse:
             call: Any = endpoint.lease.LeaseKeepAlive(timeout=CALL_S, metadata=METADATA)

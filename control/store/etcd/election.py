@@ -35,7 +35,7 @@ from steersman.clock import Clock
 log = logging.getLogger("control.store.etcd")
 
 LEASE_S: Final = 5  # a dead leader is replaced after this long; etcd's own elections, one to three seconds, must fit in
-RENEW_S: Final = LEASE_S / 5  # several may be lost
+RENEW_S: Final = LEASE_S / 5  # the lease survives several lost renewals
 RETRY_S: Final = 0.2
 # The keys are read again after this long without events, because a watch can stall without an error.
 RESYNC_S: Final = 5.0
@@ -51,7 +51,7 @@ class Presence(msgspec.Struct, frozen=True):
 
 
 class Leader(msgspec.Struct, frozen=True):
-    """The value of the leader's key. `since`: the revision at which the leadership began; 0: with this very write."""
+    """The value of the leader key. `since` is the revision at which the term began, or 0 if this write begins it."""
 
     name: str
     lease: int
@@ -91,7 +91,7 @@ class Election:
         self._state = LeaderState("", 0, is_self=False)
         self._changed = asyncio.Event()
         self.members: dict[str, Presence] = {}
-        self.fence = 0  # while leading: what transactions compare
+        self.fence = 0  # on the leader: the leader key's mod_revision, which every transaction checks
         self.problem = "etcd has not responded yet"
 
     # State
@@ -123,7 +123,7 @@ class Election:
     # Participation
 
     async def run(self) -> None:
-        """Take part until cancelled."""
+        """Take part in leader elections until cancelled."""
         while True:
             try:
                 await self._session()
@@ -271,7 +271,7 @@ class Election:
     # The fence
 
     async def refence(self, fence: int) -> None:
-        """Make sure that nothing sent with `fence` can be applied from now on.
+        """Prevent transactions that were sent with `fence` from being applied later. A leader keeps its leadership.
 
         This member goes on leading if it led. Tries until etcd answers, or until cancelled.
         """
@@ -304,7 +304,7 @@ class Election:
             self._step_down()
 
     async def transfer(self, to: str) -> None:
-        """Let another member lead; returns when it does.
+        """Transfer leadership to another member, and wait until it has taken over.
 
         Raises:
             NotLeaderError: this member does not lead.

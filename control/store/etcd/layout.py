@@ -31,7 +31,7 @@ _PREAMBLE = 3
 
 
 class LayoutError(StoreError):
-    """A value in etcd cannot be understood: another version wrote it, or something else did."""
+    """A value in etcd cannot be decoded, because another version or another program wrote it."""
 
 
 class Header(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -87,7 +87,7 @@ class Layout:
     def __init__(self, prefix: str, cipher: ValueCipher | None = None) -> None:
         self.cipher = cipher
         self.undecrypted = False
-        self.store = f"{prefix}/store/".encode()  # what one watch follows
+        self.store = f"{prefix}/store/".encode()  # the prefix that the mirror watches
         self.record = self.store + b"txn"
         self.data = self.store + b"data"
         self.control = f"{prefix}/control/".encode()
@@ -131,7 +131,7 @@ def encode_value(value: bytes, header: Header) -> bytes:
 
 
 def decode_value(data: bytes) -> tuple[Header, bytes]:
-    """Read what `encode_value` wrote. Raises LayoutError."""
+    """Split a stored value into its header and its content. Raises LayoutError."""
     if data[:1] != bytes((FORMAT,)):
         raise LayoutError(
             f"etcd contains a value in the unsupported format {data[:1].hex() or 'none'}: upgrade this member, or "
@@ -149,7 +149,7 @@ def encode_record(record: TxnRecord) -> bytes:
 
 
 def decode_record(data: bytes) -> TxnRecord:
-    """Read what `encode_record` wrote. Raises LayoutError."""
+    """Decode a transaction record. Raises LayoutError."""
     try:
         record = _record.decode(data)
     except msgspec.DecodeError as error:

@@ -100,7 +100,7 @@ class EtcdMaintenance:
         async for page, _ in self._pages(self._layout.data):
             txns = [txn for kv in page if (txn := self._reencrypted(kv, cipher)) is not None]
             if txns and not self._leads():
-                return  # the leader does it; this member looks again
+                return  # only the leader rewrites values; this member checks again later
             for first in range(0, len(txns), REWRITTEN_AT_ONCE):
                 # A conflict means that the value was written in the meantime, with the current key.
                 await self._commit(txns[first : first + REWRITTEN_AT_ONCE])
@@ -158,7 +158,7 @@ class EtcdMaintenance:
         return False
 
     async def _pages(self, prefix: bytes) -> AsyncIterator[tuple[Sequence[mvcc_pb2.KeyValue], int]]:
-        """Everything under a prefix, with the revision of etcd at each read."""
+        """Yield the keys under a prefix in pages, each with etcd's revision at the time of the read."""
         key, end = prefix, end_of(prefix)
         while True:
             page = await self._client.range(rpc.RangeRequest(key=key, range_end=end, limit=PAGE))

@@ -76,7 +76,7 @@ class Mirror(Mvcc):
 
     def __init__(self, budget: Budget | None = None) -> None:
         super().__init__(budget)
-        self._oldest_change = 0  # no revision before it, of those kept, changed this store
+        self._oldest_change = 0  # no earlier retained revision changed this store
 
     def load(self, base: Iterable[tuple[KeyValue, Header]], revision: int) -> None:
         """Begin with the state as of `revision`, whose history is not known."""
@@ -119,7 +119,7 @@ class Mirror(Mvcc):
         return [version.kv.key for version in changed]
 
     def _skip_to(self, revision: int) -> None:
-        """Leave empty places for the revisions before `revision` that changed other keys of etcd."""
+        """Add empty history slots for the revisions before `revision`, which changed only other keys in etcd."""
         gap = revision - self.revision - 1
         if gap <= self.budget.changes:
             self._changes += [()] * gap
@@ -139,7 +139,7 @@ class Mirror(Mvcc):
         return bool(versions) and versions[0].time < horizon
 
     def become(self, fresh: Mirror) -> None:
-        """Take over another mirror's state, in place: everything that holds this mirror sees the change."""
+        """Replace this mirror's state in place, so that existing references to it see the new state."""
         fresh.conflicts = self.conflicts
         self.__dict__.update(fresh.__dict__)
 
@@ -199,7 +199,7 @@ class Follower:
         self._on_record = on_record
         self._metrics = metrics
         self._clock = clock
-        self._position = 0  # everything that etcd did up to it is in the mirror
+        self._position = 0  # the etcd revision up to which the mirror is complete
         self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
         self._count = 0
         self._following: asyncio.Task[None] | None = None
@@ -250,7 +250,7 @@ class Follower:
                 self.restart_watch()
 
     def complete_to(self, record: int, revision: int) -> None:
-        """Note that etcd's newest record was of revision `record` when etcd was at `revision`."""
+        """Advance the position to `revision` if the mirror has `record`, the newest transaction at that time."""
         if self._mirror.revision == record and self.loaded.is_set():
             self._position = max(self._position, revision)
 
@@ -308,7 +308,7 @@ class Follower:
     # Loading
 
     async def _load(self) -> None:
-        """Rebuild the state and let it take the place of the present one."""
+        """Reload the state from etcd, and replace the mirror's contents."""
         while True:
             try:
                 fresh, position = await self._build_mirror()
@@ -372,7 +372,7 @@ class Follower:
             key = page.kvs[-1].key + b"\0"
 
     async def close(self, error: StoreError) -> None:
-        """Notify all waiters that nothing more will come."""
+        """Fail all waiters with `error`, and stop watching etcd."""
         while self._waiting:
             future = self._waiting.pop()[2]
             if not future.done():

@@ -68,7 +68,7 @@ MAX_IN_FLIGHT: Final = 128  # concurrent transactions: etcd batches them, and mo
 MAX_TXN_BYTES: Final = 1_400_000  # etcd takes 1.5 MiB by default (--max-request-bytes), headers included
 # The quota of live keys and values; etcd's file may hold twice that by default, history and waste included.
 QUOTA_BYTES: Final = 1 << 30
-# a write waits this long for an etcd that elects or restarts; less than clients' time-outs
+# How long a write waits during an etcd election or restart. It is shorter than clients' timeouts.
 WRITE_TIMEOUT_S: Final = 6.0
 CONFIRM_S: Final = 5.0  # how long a barrier waits for etcd
 RETRY_S: Final = 0.1
@@ -341,7 +341,7 @@ class EtcdStore(Store):
             except TimeoutError:
                 message = f"revision {result.revision} was committed, but the etcd watch has not delivered it"
                 raise NoLeaderError(message, leader=self.leader, uncertain=True) from None
-            # Before the first transaction of all, the state is as it was loaded.
+            # Before the store's first transaction, use the revision of the loaded state.
             return result if result.revision else msgspec.structs.replace(result, revision=self.revision)
         finally:
             del self._in_flight[nonce]

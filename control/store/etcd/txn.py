@@ -42,7 +42,7 @@ class Fenced:
 
 @dataclass(frozen=True, slots=True)
 class Stale:
-    """Assumptions did not hold: nothing was written; plan again with these revisions."""
+    """Nothing was written, because the plan assumed outdated revisions. Plan again with these revisions."""
 
     revisions: Mapping[str, int]
 
@@ -142,7 +142,7 @@ def plan(txn: Txn, layout: Layout, fence: int, nonce: str, time: int, present: M
 
 
 def key_value(layout: Layout, key: str, kv: mvcc_pb2.KeyValue) -> tuple[KeyValue, Header]:
-    """A key's state from what etcd holds. Raises LayoutError."""
+    """Decode and decrypt a key's value from etcd. Raises LayoutError."""
     header, value = decode_value(kv.value)
     value, splice = layout.decrypted(key, value, header.splice)
     return KeyValue(key, spliced(value, splice, kv.mod_revision), kv.create_revision, kv.mod_revision), header

@@ -33,7 +33,7 @@ class Listener(Protocol):
     """Receives the events."""
 
     async def reconcile(self) -> None:
-        """The subscription works: read the whole state."""
+        """Read the full state. This is called once the subscription is confirmed."""
         ...
 
     def connection_changed(self, *, connected: bool) -> None: ...

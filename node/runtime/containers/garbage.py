@@ -24,7 +24,8 @@ from steersman_common.logs import fields
 
 log = logging.getLogger("node.runtime.containers.garbage")
 
-SWEEP_S = 10.0  # between sweeps; containerd gives up by the deadline that the dead agent gave it, CALL_S
+# The interval between sweeps. containerd abandons a dead agent's call at its deadline, CALL_S.
+SWEEP_S = 10.0
 
 
 class GarbageCollector:
@@ -38,10 +39,10 @@ class GarbageCollector:
         self._open_fifos: list[int] = []
 
     def free_waiting_shims(self) -> None:
-        """Open the FIFOs of all containers for reading, for a while.
+        """Temporarily open all containers' FIFOs for reading, to unblock their shims.
 
-        A shim that was asked to create a container by an agent which then died waits for a reader, and so does every
-        other request to it, containerd's own undoing of that container included. Nothing is read here.
+        If an agent dies while creating a container, the shim waits for a reader. That blocks all other requests to the
+        shim, including containerd's own cleanup. No data is read here.
         """
         homes = self._state / "containers"
         for fifo in (*homes.glob("*/stdout"), *homes.glob("*/stderr")):
@@ -54,7 +55,7 @@ class GarbageCollector:
             os.close(self._open_fifos.pop())
 
     async def sweep(self) -> None:
-        """Remove what is left of dead starts. Raises AioRpcError."""
+        """Remove the leftovers of interrupted container starts. Raises AioRpcError."""
         for container_id in await removal.leftovers(self._client) | set(os.listdir(self._state / "containers")):  # noqa: PTH208
             if not self._containers.owns(container_id):
                 log.info("removing the leftovers of an interrupted container start %s", fields(id=container_id))

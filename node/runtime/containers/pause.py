@@ -1,9 +1,8 @@
-"""The process that keeps the PID namespace of a pod whose containers see each other's processes (shareProcessNamespace).
+"""The pause process, which holds the PID namespace of a pod with shareProcessNamespace.
 
-Such a namespace ends with its first process. So that process is not one of the pod's own, but one that only waits and
-reaps orphans: Debian's `catatonit`, a static program, alone in a file system with nothing else in it. It is a container
-of the runtime like any other, which only the runtime knows; it is started with the first container that needs it, and
-goes with the sandbox.
+A PID namespace ends with its first process, so that process only waits and reaps orphans. It is Debian's static
+`catatonit`, in an otherwise empty file system. It runs as an ordinary container that is visible only to the runtime. It
+starts with the first container that needs it, and is removed with the sandbox.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from node.runtime.interface import (
     Security,
 )
 
-NAME = "POD"  # of the container, as Kubernetes has it in its metrics; no container of a pod can have this name
+NAME = "POD"  # the pause container's name in Kubernetes' metrics; it is not a valid name for a pod's container
 PROGRAM = "catatonit"
 USER = 65535  # as Kubernetes' pause
 

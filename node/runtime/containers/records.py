@@ -1,6 +1,7 @@
 """The container metadata that the next agent adopts: labels on containerd's record, and small files.
 
-The labels say whose container it is and never change; the files beside its pipes say when it started and how it ended.
+The labels identify the container's pod, and never change. The files beside its pipes record its start time and its
+exit.
 """
 
 from __future__ import annotations

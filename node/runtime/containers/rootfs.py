@@ -35,7 +35,7 @@ from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
 
 T = TypeVar("T")
 
-MAX_BYTES = 1 << 20  # of a file that is read
+MAX_BYTES = 1 << 20  # the read limit per file
 
 
 async def read_files(mounts: Sequence[types_pb2.Mount], scratch: Path, paths: Sequence[str]) -> list[str]:

@@ -39,8 +39,10 @@ from steersman_common.logs import fields
 log = logging.getLogger("node.runtime.containers.tracking")
 
 KILL_S = 15.0  # how long to wait for an exit after SIGKILL
-DRAIN_S = 10.0  # for output after the task is gone: the shim has closed its end by then, so only a busy host needs it
-UNKNOWN_EXIT_CODE = 137  # as Kubernetes has it for a container whose end nobody saw
+# How long to wait for output after the task is deleted. The shim has closed its end by then, so only a busy host needs
+# this time.
+DRAIN_S = 10.0
+UNKNOWN_EXIT_CODE = 137  # Kubernetes' code for a container whose exit was not observed
 
 
 @dataclass(slots=True)

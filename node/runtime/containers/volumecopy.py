@@ -1,4 +1,4 @@
-"""Copies what an image has under a VOLUME into the volume, exactly as it is.
+"""Copies the contents of an image's VOLUME directory into the volume, with all their attributes.
 
 Owners, modes, times, extended attributes (file capabilities and ACLs among them), hard links, pipes and devices are kept.
 """

@@ -30,10 +30,10 @@ from steersman_common.images.transport import Endpoint
 
 log = logging.getLogger("node.runtime.images.pull")
 
-NEXT_MEMBER_S = 0.5  # before another member is asked beside a silent one
-FIND_S = 10.0  # for any member to answer a pull; an election takes a second or two
-CHECK_S = 3.0  # the same for an image that the node has already
-SILENT_S = 30.0  # after an unanswered check, containers start without one for so long
+NEXT_MEMBER_S = 0.5  # if a member does not respond in this time, the next member is asked too
+FIND_S = 10.0  # the lookup timeout for a pull; an election takes a second or two
+CHECK_S = 3.0  # the lookup timeout for an image that the node already has
+SILENT_S = 30.0  # after a check times out, containers start without checks for this long
 KEEP_S = 10.0  # an unused connection stays open so long: a handshake costs more than ten lookups
 SERVED_NAME = "kubernetes"  # in every member's certificate
 
@@ -180,7 +180,7 @@ class ClusterImages:
 async def _first_answer(
     clients: Sequence[Client], reference: Reference, errors: list[RegistryError]
 ) -> tuple[Client, Manifest | None] | None:
-    """Ask one member after another, without waiting long for any, until one has the manifest or says that there is none."""
+    """Query the members with staggered requests, until one returns the manifest or a 404."""
 
     def ask(client: Client) -> tuple[Client, Manifest | None]:
         try:

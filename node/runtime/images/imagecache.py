@@ -30,7 +30,7 @@ from steersman_common.images.transport import CHUNK_BYTES
 log = logging.getLogger("node.runtime.images.pull")
 
 DEFAULT_LIMIT_BYTES = 10 << 30
-RESERVE_BYTES = 1 << 30  # of the disk stay free, besides the space to unpack the blob
+RESERVE_BYTES = 1 << 30  # disk space to keep free, in addition to the space for unpacking the blob
 UNPACKED_FACTOR = 4  # a blob, its copy in containerd and its unpacked files, as a multiple of its size
 POLL_S = 0.05  # for a lock that another node holds
 STALL_S = 45.0  # a node whose download has not grown for so long is frozen or cut off, and is no longer waited for
@@ -184,7 +184,7 @@ def _hash(file: BinaryIO, digest: str) -> hashlib._Hash:
 
 
 def _append(partial: BinaryIO, digest: str, download: Download) -> str:
-    """Download what a file lacks. Returns the digest of the whole file."""
+    """Resume a partial download, and return the digest of the whole file."""
     hashed = _hash(partial, digest)
     for chunk in download(partial.tell()):
         partial.write(chunk)

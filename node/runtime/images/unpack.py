@@ -36,7 +36,7 @@ from steersman.clock import Clock, Entropy, rfc3339
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.manifests import Manifest
 
-LAYERS_AT_ONCE = 3  # fetched, as containerd and Docker do
+LAYERS_AT_ONCE = 3  # concurrent layer downloads, as in containerd and Docker
 LEASE_LIFE = timedelta(hours=24)  # the longest pull, and how long an abandoned one keeps its downloads
 UNPACK_S = 1800.0  # one layer
 MAX_CONFIG_BYTES = 16 << 20
@@ -47,7 +47,7 @@ DETECTED = "application/vnd.docker.image.rootfs.diff.tar"
 GC_CONTENT = "containerd.io/gc.ref.content"
 GC_SNAPSHOT = "containerd.io/gc.ref.snapshot"
 
-Chunks = Callable[[int], AsyncIterator[bytes]]  # some content from an offset on
+Chunks = Callable[[int], AsyncIterator[bytes]]  # streams a blob from the given offset
 
 
 def chain_ids(diff_ids: Sequence[str]) -> list[str]:
@@ -188,7 +188,7 @@ class _Pull:
         await self._label(manifest.digest, labels)
 
     async def _store(self, digest: str, size: int, chunks: Chunks) -> None:
-        """Put content into the store, unless it is there. In both cases containerd adds it to the lease."""
+        """Write a blob to the content store unless it exists. In both cases, containerd adds it to the lease."""
         async with self._lock(digest):
             for wait_s in (*WRITER_RELEASE_S, None):
                 try:
@@ -196,7 +196,8 @@ class _Pull:
                     return
                 except grpc.aio.AioRpcError as error:
                     if wait_s is None or "locked" not in (error.details() or ""):
-                        abort = content_pb2.AbortRequest(ref=_ingest(digest))  # what it holds may be the cause
+                        # The partial data may have caused the error.
+                        abort = content_pb2.AbortRequest(ref=_ingest(digest))
                         call = self._client.content.Abort(abort, metadata=self._metadata, timeout=10)
                         await ignoring(call, *grpc.StatusCode)
                         raise

@@ -21,8 +21,8 @@ from node.runtime.interface import Resources, Stats
 from steersman.clock import Clock
 
 ROOT = Path("/sys/fs/cgroup")
-CPU_PERIOD_US = 100_000  # of the quota: the kernel's default; shorter throttles more evenly and costs more
-CONTROLLERS = ("cpu", "memory", "pids")  # that a pod's containers are bounded by
+CPU_PERIOD_US = 100_000  # the kernel's default quota period; a shorter one throttles more evenly but costs more
+CONTROLLERS = ("cpu", "memory", "pids")  # the controllers that limit a pod's containers
 POLL_S = 0.01  # between checks of a cgroup that is to be empty
 MIN_SHARES, MAX_SHARES = 2, 262_144  # the kernel's bounds
 MIN_QUOTA_US = 1_000  # likewise
@@ -97,7 +97,7 @@ class Cgroups:
         )
         self._root = root
         self.memory = self.has("memory")  # Raspberry Pi OS boots without this controller
-        self._processes = root if self.version == 2 else root / "pids"  # a tree that has them all
+        self._processes = root if self.version == 2 else root / "pids"  # a tree that contains every process
 
     def has(self, controller: str) -> bool:
         """Whether a controller can be used. /proc/cgroups does not tell: since Linux 6.12 it may omit working ones."""
@@ -201,7 +201,7 @@ class Cgroups:
         return _keyed(self._file("memory", path, name), "oom_kill")
 
     def remove(self, path: str) -> None:
-        """Remove a cgroup and what is below it, in every tree. Those with processes in them stay.
+        """Remove a cgroup and its descendants from every tree. Cgroups that contain processes cannot be removed.
 
         Raises:
             OSError: EBUSY, a process is still in there.
@@ -222,7 +222,7 @@ class Cgroups:
                         os.kill(int(pid), signal.SIGKILL)
 
     async def empty(self, path: str, seconds: float, clock: Clock) -> None:
-        """Remove a cgroup, killing what is in it; tried for some seconds. Raises OSError."""
+        """Kill a cgroup's processes and remove it, retrying for up to `seconds`. Raises OSError."""
         deadline = clock.monotonic() + seconds
         while True:
             try:

@@ -57,7 +57,7 @@ class Namespaces:
         directory.mkdir(parents=True, exist_ok=True)
 
     async def create(self, spec: SandboxSpec) -> Sandbox:
-        """Make what is missing of a pod's namespaces; see Runtime.create_sandbox."""
+        """Create a pod's missing namespaces. See `Runtime.create_sandbox`."""
         loop = asyncio.get_running_loop()
         done: asyncio.Future[Sandbox] = loop.create_future()
 
@@ -161,7 +161,7 @@ def _set_outcome(done: asyncio.Future[Sandbox], result: Sandbox | None, failure:
 
 
 def _is_mounted(path: Path) -> bool:
-    """Whether something is mounted there: it is then on another device than the directory that holds it."""
+    """Return whether a path is a mount point, by comparing its device with its parent's."""
     try:
         return path.stat().st_dev != path.parent.stat().st_dev
     except FileNotFoundError:

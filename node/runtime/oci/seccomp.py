@@ -23,14 +23,14 @@ from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
 from steersman.clock import Entropy
 
 RUNTIME_DEFAULT, LOCALHOST = "RuntimeDefault", "Localhost"
-NAMESPACE = "steersman-seccomp"  # containerd's: our own containers are in another
+NAMESPACE = "steersman-seccomp"  # a containerd namespace, separate from the pods' containers
 CTR = "ctr"
 
 Profile = dict[str, Any]
 
 
 class SeccompProfiles:
-    """The profiles of one node. `directory` is where those of type Localhost lie."""
+    """The seccomp profiles of one node. `directory` contains the Localhost profiles."""
 
     def __init__(self, client: Containerd, directory: Path, entropy: Entropy) -> None:
         self._client = client

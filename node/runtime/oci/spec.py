@@ -71,10 +71,10 @@ _PROPAGATION = {"None": "rprivate", "HostToContainer": "rslave", "Bidirectional"
 
 @dataclass(frozen=True, slots=True)
 class HostLimits:
-    """What this host lets containers have; see `read_host_limits`."""
+    """The host's limits on container settings. See `read_host_limits`."""
 
     cgroup_parent: str = "steersman"
-    capabilities: frozenset[str] = frozenset(ALL_CAPABILITIES)  # that containerd holds and so may grant
+    capabilities: frozenset[str] = frozenset(ALL_CAPABILITIES)  # containerd can grant only the capabilities that it has
     lowest_oom_score_adj: int = -1000
     cgroup_version: int = 1
     swap: bool = False  # whether the kernel can bound how much containers swap
@@ -99,7 +99,9 @@ def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostL
 
 
 def arguments(image: Image, command: tuple[str, ...] | None, args: tuple[str, ...] | None) -> tuple[str, ...]:
-    """What to run: `command` replaces entrypoint and the image's command, `args` only the image's command.
+    """Return a container's argv.
+
+    `command` replaces the image's entrypoint and command. `args` replaces only the image's command.
 
     Raises:
         RuntimeFailure: CreateContainerConfigError: neither the pod nor the image says what to run.
@@ -148,7 +150,8 @@ def build(
     if seccomp is not None:
         linux["seccomp"] = seccomp
     if devices:
-        linux["devices"] = list({device["path"]: device for device in devices}.values())  # the last of a path wins
+        # The last device with a given path wins.
+        linux["devices"] = list({device["path"]: device for device in devices}.values())
         linux["resources"]["devices"] += allowed
     first_process = process(spec, user, host)
     if apparmor:
@@ -173,7 +176,7 @@ def build(
 def process(spec: ContainerSpec, user: User, host: HostLimits) -> dict[str, Any]:
     """Return the `process` of the spec; exec starts from the same one."""
     granted = sorted(capabilities(spec.security, host))
-    # A user other than root has them in its bounding set only, as execve(2) of a set-user-ID file needs them there.
+    # A non-root user gets the capabilities only in the bounding set, where set-user-ID programs need them.
     effective = granted if user.uid == 0 else []
     return {
         "terminal": spec.tty,

@@ -22,7 +22,7 @@ from node.runtime.containerd import types_pb2
 from node.runtime.interface import Mount, Sandbox
 
 FIRST_ID = 0x70000000
-IDS = 65536  # of one pod
+IDS = 65536  # user and group IDs per pod
 PODS = 4096
 FLAGS = {"user": "--user", "net": "--net", "ipc": "--ipc", "uts": "--uts"}
 
@@ -117,7 +117,7 @@ def _flags(source: str) -> tuple[str, ...]:
 
 
 def remove_mounts(directory: Path) -> None:
-    """Remove a directory of mounts. What is still mounted stays, and is never deleted through its mount."""
+    """Unmount and remove a directory's mount points. Files are never deleted through a mount that remains."""
     with suppress(FileNotFoundError):
         for location in directory.iterdir():
             with suppress(OSError):

@@ -15,7 +15,7 @@ from node.runtime.interface import CREATE_CONTAINER_CONFIG_ERROR, RuntimeFailure
 
 @dataclass(frozen=True, slots=True)
 class User:
-    """What goes into the OCI spec, and $HOME."""
+    """A process's user and groups for the OCI spec, and its $HOME."""
 
     uid: int = 0
     gid: int = 0

@@ -16,7 +16,7 @@ from node.runtime.interface import LogLine, LogOptions, NotFound, Stream
 from node.runtime.stdio.logs import MAX_FILES, LogWriter, rotated, timestamp
 
 READ_BYTES = 256 << 10
-MAX_JOINED_PARTS = 64  # of 16 KiB: what a reader holds in memory of a line without an end
+MAX_JOINED_PARTS = 64  # limits the memory for an unterminated line; each part has up to 16 KiB
 
 
 def parse(line: bytes) -> LogLine | None:
@@ -62,7 +62,7 @@ class Joiner:
 
 
 def last_parts(path: Path, count: int, end: int) -> list[LogLine]:
-    """Enough parts for the last `count` lines before the offset `end` of the current file; rotated files included."""
+    """Return enough parts for the last `count` lines before offset `end`, reading rotated files if necessary."""
     parts: list[LogLine] = []
     # One more for each stream, whose first line here may lack its beginning.
     missing = count + 2
@@ -147,7 +147,7 @@ class _Follower:
         parts = last_parts(self._path, count, end) if count > 0 else []
         self._file.seek(end)
         lines = [line for part in parts if (line := self._joiner.feed(part)) is not None]
-        count -= self._joiner.unfinished  # they come at the end, as lines of their own
+        count -= self._joiner.unfinished  # unterminated lines are returned separately at the end
         return lines[-count:] if count > 0 else []
 
     def rest(self) -> list[LogLine]:
@@ -182,7 +182,7 @@ class _Follower:
             try:
                 newer = rotated(self._path, number - 1).open("rb")
             except FileNotFoundError:
-                return False  # it is just being made
+                return False  # rotation has not created the new file yet
             if self._rotation_of(current) == number:
                 self.close()
                 self._file, self._rest = newer, b""

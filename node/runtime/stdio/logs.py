@@ -47,9 +47,9 @@ log = logging.getLogger("node.runtime.stdio.logs")
 
 MAX_FILE_BYTES = 10 << 20  # kubelet's containerLogMaxSize
 MAX_FILES = 5  # with the current one; kubelet's containerLogMaxFiles
-MAX_PART_BYTES = 16 << 10  # of text in one line of the file, as other writers of this form have it
-PIPE_BYTES = 1 << 20  # what may wait while no agent runs; the kernel's default pipe-max-size
-READ_BYTES = 64 << 10  # at once from one FIFO, then it is the next one's turn
+MAX_PART_BYTES = 16 << 10  # the text per line of the log file, as in other CRI runtimes
+PIPE_BYTES = 1 << 20  # buffers output while no agent runs; the kernel's default pipe-max-size
+READ_BYTES = 64 << 10  # read from one FIFO before moving on to the next
 TAP_BYTES = 1 << 20  # unread output of one attached client at which the container is blocked
 EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more is not interactive
 
@@ -140,12 +140,12 @@ class Tap:
         self.backlog = 0  # bytes fed and not taken; under the writer's lock
 
     def feed(self, chunk: tuple[Stream, bytes] | None) -> None:
-        """From the writer's thread: more output, or (None) its end."""
+        """Queue a chunk of output, or None to mark the end. The writer's thread calls this."""
         with contextlib.suppress(RuntimeError):  # the loop has ended
             self._loop.call_soon_threadsafe(self._chunks.put_nowait, chunk)
 
     async def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
-        """What the container writes, until its output ends."""
+        """Yield the container's output until it ends."""
         while (chunk := await self._chunks.get()) is not None:
             self._writer.taken(self._output, self, len(chunk[1]))
             yield chunk
@@ -168,7 +168,8 @@ class _Output:
     taps: list[Tap] = field(default_factory=list)
     paused: set[int] = field(default_factory=set)  # descriptors that wait until the taps are emptied
     ending: bool = False  # the container has exited, so no backpressure applies
-    early_output: list[tuple[Stream, bytes]] | None = None  # kept for the first tap; None: it only gets what comes
+    # Buffered for the first tap, or None if nothing will be replayed.
+    early_output: list[tuple[Stream, bytes]] | None = None
 
 
 def _open_and_close_writer(fd: int) -> None:
@@ -196,7 +197,7 @@ class LogWriter:
         self._thread.start()
 
     def stop(self) -> None:
-        """End the thread. What was not read stays in the FIFOs."""
+        """Stop the thread. Unread output stays in the FIFOs."""
         os.eventfd_write(self._wake, 1)
         if self._thread.ident is not None:
             self._thread.join()
@@ -227,7 +228,7 @@ class LogWriter:
                 self._epoll.register(fd, select.EPOLLIN)
 
     async def drained(self, container_id: str, timeout: float) -> bool:
-        """Wait until the writers have gone and everything is in the file; False when that took longer than `timeout` seconds."""
+        """Wait until a container's output has ended and is in the log file. Return False after `timeout` seconds."""
         with self._lock:
             output = self._by_id.get(container_id)
             if output is None or output.drained.is_set():
@@ -361,7 +362,10 @@ class LogWriter:
                 )
 
     def _feed(self, output: _Output, fd: int, data: bytes) -> None:
-        """Copy to attached clients, or keep it for the first to attach; hold the rest back while one is behind."""
+        """Copy output to the attached clients, or buffer it for the first client.
+
+        Pause reading while any client is too far behind.
+        """
         if output.early_output is not None:
             output.early_output.append((output.open[fd], data))
             if sum(len(chunk) for _, chunk in output.early_output) > EARLY_OUTPUT_BYTES:

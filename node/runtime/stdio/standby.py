@@ -108,5 +108,8 @@ def _read(data_dir: Path) -> None:
 
 
 def _is_needed(lock: Path) -> bool:
-    """Whether no agent wants to take over: agents of version 0.1 do not ask, but empty the lock's file on each try."""
+    """Return False if an agent wants to take over.
+
+    Agents of version 0.1 signal this only by emptying the lock file on each attempt.
+    """
     return lock.exists() and lock.stat().st_size > 0

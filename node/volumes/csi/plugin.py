@@ -39,7 +39,7 @@ TOKEN_S: Final = 3600  # the life of a token that a driver asks for without sayi
 
 @dataclass(frozen=True, slots=True)
 class AgentAccess:
-    """What the plug-in needs of its agent; all of it is called in threads.
+    """The plug-in's callbacks into the agent. They are called from threads.
 
     Attributes:
         token: a pod's token for an audience and so many seconds, and when it expires. Raises ConfigError.

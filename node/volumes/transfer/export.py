@@ -40,7 +40,7 @@ class Sources(NamedTuple):
 
 
 def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
-    """The volumes themselves, mounted if necessary. Raises ConfigError, OSError."""
+    """Return the original volumes as sources, and mount them if necessary. Raises ConfigError, OSError."""
     paths = []
     for volume in volumes:
         with provisioned.volume_lock(volume):
@@ -66,7 +66,9 @@ def _source(volume: PersistentVolume, notes: Path) -> Path:
 def captured(
     volumes: Sequence[PersistentVolume], pod_cgroups: Mapping[str, Sequence[str]], notes: Path, limit_s: int
 ) -> Iterator[Sources]:
-    """Copies of the volumes, which are deleted when the block ends. `pod_cgroups`: the pods of each volume, by its name.
+    """Yield copies of the volumes, and delete them when the block ends.
+
+    `pod_cgroups` maps each volume's name to the cgroups of its pods.
 
     Raises ConfigError, OSError.
     """

@@ -180,7 +180,7 @@ class VolumeStreams:
 
 
 def _decode(document: bytes) -> PersistentVolume:
-    """Only the cluster's own volumes are accepted: the call gives no access to other paths of the host."""
+    """Decode a volume, and require that the cluster provisioned it, so that no other host path is accessible."""
     try:
         volume = PersistentVolume.decode(document)
         path = provisioned.path_of(volume)

@@ -28,13 +28,14 @@ from steersman.errors import ApiError, bad_request
 MAGIC: Final = b"k8s\0"
 MAX_DEPTH: Final = 100  # nesting depth of messages, the same as for YAML
 MAX_FIELDS: Final = 2 * VALUE_LIMIT  # Go also writes the empty fields that JSON leaves out
-_OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Preconditions")  # all pointers; the registry knows objects' fields
+# All fields of these messages are pointers. For objects, the registry knows which fields are pointers.
+_OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Preconditions")
 _EPOCH: Final = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)
 _NO_TIME: Final = dt.datetime(1, 1, 1, tzinfo=dt.UTC)  # Go's zero
 
 
 class _Budget:
-    """What is left of the limits for one body."""
+    """The remaining nesting depth and field count for one request body."""
 
     def __init__(self) -> None:
         self.levels = MAX_DEPTH

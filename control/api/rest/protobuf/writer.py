@@ -1,7 +1,7 @@
-"""From JSON to protobuf, for clients that take nothing else.
+"""Converts JSON to protobuf, for clients that accept only protobuf.
 
-The documents are the server's own: they fit their messages. Fields that have no number are newer than the encoding and
-are left out.
+The documents come from the server, so they match their message types. Fields without a number are newer than the
+encoding, and are omitted.
 """
 
 from __future__ import annotations

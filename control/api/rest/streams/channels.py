@@ -30,7 +30,7 @@ PROTOCOLS: Final = (
     "channel.k8s.io",
     "base64.channel.k8s.io",
 )
-MESSAGE_BYTES: Final = 32 << 10  # of data in one message, as in Kubernetes: some clients refuse larger messages
+MESSAGE_BYTES: Final = 32 << 10  # the data per message, as in Kubernetes: some clients refuse larger messages
 
 TEXT_MESSAGE, BINARY_MESSAGE = 0x81, 0x82  # the first byte of an unfragmented WebSocket message
 

@@ -25,7 +25,7 @@ from control.api.rest.streams.channels import Channels
 from steersman.errors import ApiError, bad_request
 
 READ_BUFFER_BYTES: Final = 256 << 10  # bytes that wait for a reader before the transport is paused
-MAX_RETRANSMISSIONS: Final = 8  # retransmissions by the kernel, each after twice the delay: most of a minute
+MAX_RETRANSMISSIONS: Final = 8  # the kernel doubles the delay each time, so this takes almost a minute
 RESET: Final = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
 TCP_STATE_POLL_S: Final = 5.0  # between checks of that state
 # The first two are seconds, the last is a number of tries.

@@ -95,7 +95,7 @@ async def serve_log(request: web.BaseRequest, duplex: Duplex) -> web.StreamRespo
     if not await _relay(first, duplex, response.write):
         response.force_close()
         if request.transport is not None:
-            request.transport.abort()  # a cut body is the only way left to say that something is missing
+            request.transport.abort()  # the headers are sent, so only a truncated body can signal the error
         return response
     await response.write_eof()
     return response

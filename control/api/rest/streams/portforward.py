@@ -36,9 +36,10 @@ TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
 CHANNEL_PROTOCOLS: Final = ("v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io", "base64.channel.k8s.io")
 MAX_UNPAIRED_STREAMS: Final = 512  # streams that wait for their other half; more are refused
 MAX_QUEUED_MESSAGES: Final = 16  # messages of one channel that wait for its connection
-# How long a connection lasts after the client has ended its half. kubectl never tells whether that client still reads.
+# How long a connection stays open after the client half-closes it. kubectl does not report whether that client is still
+# reading.
 HALF_CLOSED_S: Final = 60.0
-MAX_PORTS: Final = 64  # of one plain WebSocket: channel numbers are bytes
+MAX_PORTS: Final = 64  # per plain WebSocket, because a channel number must fit in one byte
 
 Dial = Callable[[int], Awaitable[Duplex]]  # raises ApiError
 

@@ -42,7 +42,7 @@ class SpdyError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """The client opened a stream; `fin`: it will send nothing on it."""
+    """The client opened a stream. `fin` means that it will send no data."""
 
     stream: int
     headers: Mapping[str, str]
@@ -51,7 +51,7 @@ class Opened:
 
 @dataclass(frozen=True, slots=True)
 class Data:
-    """Bytes of a stream (perhaps none); `fin`: the last ones."""
+    """Data from a stream, which may be empty. `fin` marks the end of the data."""
 
     stream: int
     data: bytes
@@ -280,7 +280,10 @@ class Spdy:
         return stream is not None and stream.writing
 
     def send(self, number: int, data: bytes | memoryview, *, fin: bool = False) -> None:
-        """Send bytes, at most `writable`, and perhaps the end of our half. They are discarded if the stream has ended."""
+        """Send at most `writable` bytes, and half-close the stream if `fin` is set.
+
+        Data for an ended stream is discarded.
+        """
         stream = self._streams.get(number)
         if stream is None or not stream.writing:
             return

@@ -103,7 +103,7 @@ def _summarize_main(summary: Summary, status: Mapping[str, Any], sidecars: set[s
 
 
 def _end(terminated: Mapping[str, Any]) -> str:
-    """How a container ended."""
+    """Return the STATUS text for a terminated container."""
     if terminated.get("reason"):
         return str(terminated["reason"])
     if terminated.get("signal"):

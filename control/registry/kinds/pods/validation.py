@@ -191,7 +191,7 @@ def _validate_dns(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None
         errors.invalid(f"{path}.searches", searches, f"must not have more than {SEARCHES_MAX} search paths")
     for index, search in enumerate(searches):
         if search != ".":
-            labels = search.removesuffix(".").split(".")  # each may begin with an underscore, and have more inside
+            labels = search.removesuffix(".").split(".")  # labels may contain underscores, even at the start
             name = ".".join(label.removeprefix("_").replace("_", "-") for label in labels)
             errors.format(at(f"{path}.searches", index), search, formats.dns_subdomain(name))
     for index, option in enumerate(config.get("options", ())):
