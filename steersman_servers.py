@@ -1,14 +1,13 @@
-"""Start what runs a cluster, wherever Steersman is installed.
+"""The entry points of the servers, for a checkout and for an installation.
 
-`control`, `node`, `net`, `lab`, `installer` and `monitoring` are plain packages, and names that others have, too: `control` is a
-well-known one on PyPI. So an installed Steersman keeps them away from everybody's `import`, in a folder of its own;
-this file is beside them, there as in a checkout. It is imported by our own processes alone, and puts that folder in
-front of their path:
+The packages `control`, `node`, `net`, `lab`, `installer` and `monitoring` have common names. For example, `control` is
+also a well-known package on PyPI. They are therefore installed in a private directory, together with this file. Only
+Steersman's own processes import this module, which puts that directory at the front of `sys.path`:
 
-- `steer-control`, `steer-node` and the commands that the lab adds to `steer` begin here (entry points in pyproject.toml);
-- what these start as processes of their own, they start by `command`.
+- `steer-control`, `steer-node` and the plug-ins of `steer` start here (see the entry points in pyproject.toml).
+- These programs start their child processes with `command`.
 
-An environment variable would do it, too, but would be handed on to all that runs on a host.
+PYTHONPATH would also work, but every program that they start on a host would inherit it.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final
 
-HOME: Final = Path(__file__).resolve().parent  # of the packages, and of `examples`
+HOME: Final = Path(__file__).resolve().parent  # contains the servers' packages and `examples`
 
 ENTRIES: Final = {
     "steer_control": "control.main:main",
@@ -60,14 +59,14 @@ if sys.path[0] != str(HOME):
     sys.path.insert(0, str(HOME))
 
 
-def __getattr__(name: str) -> Any:  # so that only what is asked for is imported
+def __getattr__(name: str) -> Any:  # imports each entry on first use
     if name not in ENTRIES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return resolve_name(ENTRIES[name])
 
 
 def command(program: str, *arguments: str) -> list[str]:
-    """The command line that runs a program of ENTRIES, with - for _, by the same Python."""
+    """Return the command line that runs a program with this Python. `program` is a key of ENTRIES, with - for _."""
     return [sys.executable, str(HOME / Path(__file__).name), program, *arguments]
 
 

@@ -1,4 +1,4 @@
-# Keep the cluster's whole state, and what is needed to read it, in a folder on this machine.
+# Save a snapshot of the cluster's state, with its keys, to a directory on this machine.
 #   ansible-playbook backup.yml            into ~/.steersman/clusters/NAME/backups/TIME
 #   ansible-playbook backup.yml -e backup=/mnt/backups/today
 - name: Back up the cluster's state
@@ -19,7 +19,7 @@
         state: directory
         mode: "0700"
 
-    # The state holds secrets as they are encrypted: without their keys, and the CA, it is of no use.
+    # Secrets in the snapshot are encrypted, so a restore needs the encryption keys as well as the CA.
     - name: Save and verify the snapshot, and copy the keys
       ansible.builtin.shell: |
         set -e

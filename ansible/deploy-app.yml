@@ -1,4 +1,4 @@
-# Deploy an application, and wait until it runs. What is as the manifests say stays untouched.
+# Deploy an application, and wait until it runs. Objects that already match the manifests are not changed.
 #   ansible-playbook deploy-app.yml -e app=../examples/guestbook [-e app_namespace=shop]
 # In plays of your own, the modules of kubernetes.core do the same with KUBECONFIG={{ steersman_secrets }}/kubeconfig.
 - name: Deploy an application

@@ -1,5 +1,4 @@
-# Take a host out of the cluster: its pods are replaced elsewhere, as disruption budgets allow, before it goes. Then delete it
-# from the inventory.
+# Drain a host, respecting disruption budgets, and remove it from the cluster. Afterwards, delete it from the inventory.
 #   ansible-playbook drain-and-remove-node.yml -e host=node-3
 #     -e delete_emptydir_data=true    also pods whose emptyDir volumes will be lost
 #     -e force=true                   also pods that nothing will replace

@@ -1,5 +1,5 @@
-# Nodes that were added to the inventory join the cluster that stands. One alone: --limit node-4. Members of the control plane
-# join by site.yml.
+# Join the inventory's new nodes to an existing cluster. For a single node, add --limit node-4. To add members of the
+# control plane, use site.yml.
 - name: Prepare the hosts
   hosts: nodes
   become: true

@@ -1,5 +1,5 @@
-# Begin again with a backup: the control plane goes back to the state it had, on all members of the inventory. Nodes and their
-# pods go on, and are brought to what that state says. What the members had is kept beside, as control.before-TIME.
+# Restore the control plane from a backup, on all members in the inventory. Nodes keep running, and their pods converge to
+# the restored state. Each member's previous data is kept as control.before-TIME.
 #   ansible-playbook restore.yml -e backup=FOLDER
 - name: Check the backup
   hosts: localhost

@@ -1,5 +1,5 @@
-# A whole cluster on the inventory's hosts. Run it again at will: what is as it should be stays untouched; what is new joins;
-# what changed (a setting, a release) comes into use one host at a time, while the others serve.
+# Install a cluster on the inventory's hosts. It is safe to run again: new hosts join, and changed settings or releases are
+# rolled out one host at a time. Hosts that are up to date are not changed.
 - name: Prepare every host
   hosts: control:nodes:monitoring:storage
   become: true

@@ -1,7 +1,7 @@
-"""What authorisation adds to each request: a cached decision, and one that is made for the first time.
+"""Measures the cost of authorizing a request, with and without a cached decision.
 
-In process, on a store in memory, with the default roles and 200 bindings: the caller is a user who is bound to `edit` in one
-namespace, as most people are.
+It runs in process on an in-memory store, with the default roles and 200 bindings. The caller is a typical user, who has
+the role `edit` in one namespace.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from control.store.interface import Put, Txn
 from control.store.local import LocalStore
 
 ROUNDS = 7
-REPEATS = 50_000  # of a remembered decision: about 20 ms
+REPEATS = 50_000  # cached decisions, which take about 20 ms together
 BINDINGS = 200
 REACH_US = 5.0
 GROUP = "rbac.authorization.k8s.io"

@@ -54,7 +54,7 @@ async def _wait_for_second_pod(client: AsyncClient, began: float) -> float:
 async def _clean_up(client: AsyncClient) -> None:
     await client.delete(AUTOSCALER, NAME, "default")
     await client.delete(Deployment, NAME, "default", propagation="Foreground")
-    while (await client.list(Deployment, "default")).items:  # its pods are gone before it is
+    while (await client.list(Deployment, "default")).items:  # foreground deletion removes the pods first
         await asyncio.sleep(0.05)
 
 

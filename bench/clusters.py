@@ -1,7 +1,7 @@
-"""Three members of the control plane and three of etcd, as plain processes on this machine's loopback, under the same loads.
+"""Runs three Steersman members or three etcd members as processes on loopback, for the same workloads.
 
-Both get the same time-outs, mutual TLS, fsync, and raw gRPC calls whose requests are bytes made beforehand and whose
-answers are not decoded: what is measured is the servers and the wire, as far as they share two cores with the client.
+Both use the same timeouts, mutual TLS and fsync. The client sends serialized gRPC requests and does not decode the
+responses, because it shares two cores with the servers that it measures.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ VALUE: Final = "x" * 1024
 STEER_CONTROL: Final = str(Path(sys.executable).with_name("steer-control"))
 CONFIG_MAP: Final = pb.Type(kind="ConfigMap", api_version="v1")
 NODES: Final = 3
-OUR_PORT, ETCD_PORT = 18400, 18500  # the first of each cluster's
+OUR_PORT, ETCD_PORT = 18400, 18500  # the first port of each cluster
 START_TIMEOUT_S: Final = 60.0
 FAST_RECONNECT: Final = (*CHANNEL_OPTIONS, ("grpc.max_reconnect_backoff_ms", 100))
 
@@ -59,7 +59,7 @@ class Cluster(ABC):
 
     @abstractmethod
     def address(self, member: int) -> str:
-        """The address at which it serves clients."""
+        """Return a member's address for clients."""
 
     @abstractmethod
     def put(self, name: str) -> bytes:
@@ -67,7 +67,7 @@ class Cluster(ABC):
 
     @abstractmethod
     def get(self, name: str) -> bytes:
-        """The request that reads it, linearizably."""
+        """Return the request for a linearizable read of an object."""
 
     @abstractmethod
     def list(self, limit: int) -> bytes:
@@ -79,9 +79,7 @@ class Cluster(ABC):
 
     @abstractmethod
     def watch(self, channel: grpc.aio.Channel) -> AsyncIterator[None]:
-        """A watch of all objects; its first item means that it is established, every other one that something was
-        written.
-        """
+        """Watch all objects. Yield once when the watch is established, and then for each notification of writes."""
 
     methods: ClassVar[dict[str, str]]
 
@@ -91,13 +89,13 @@ class Cluster(ABC):
             self.processes[member] = subprocess.Popen(self.argv(member), stdout=log, stderr=log)
 
     def kill(self, member: int) -> None:
-        """kill -9."""
+        """Kill a member with SIGKILL."""
         process = self.processes.pop(member)
         process.send_signal(signal.SIGKILL)
         process.wait()
 
     def stop(self) -> None:
-        """Kill them all."""
+        """Kill all members."""
         for member in list(self.processes):
             self.kill(member)
 
@@ -145,7 +143,7 @@ class Cluster(ABC):
 
 
 class Ours(Cluster):
-    """`steer-control`, three times."""
+    """A cluster of three `steer-control` processes."""
 
     name = "steersman"
     methods: ClassVar[dict[str, str]] = {
@@ -231,7 +229,7 @@ class Ours(Cluster):
 
 
 class Etcd(Cluster):
-    """Debian's etcd, three times."""
+    """A cluster of three processes of Debian's etcd."""
 
     name = "etcd"
     methods: ClassVar[dict[str, str]] = {

@@ -1,4 +1,4 @@
-"""Hollow nodes in a lab, pods for them, and a bystander on a real node that has nothing to do with either."""
+"""Runs hollow nodes and their pods in a lab, and an unrelated bystander pod on a real node."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Deployment, Pod
 
-LIMIT_S: Final = 240.0  # without progress, however busy the machine is
+LIMIT_S: Final = 240.0  # the longest wait without progress, even on a busy machine
 IMAGE: Final = "registry.lab/library/busybox:latest"
-POD_RANGE: Final = "--cluster-cidr=10.128.0.0/9"  # a part of it for each node
+POD_RANGE: Final = "--cluster-cidr=10.128.0.0/9"  # large enough to give every node a pod CIDR
 
 
 class Crowd:
@@ -39,7 +39,7 @@ class Crowd:
         )
 
     def prepared(self) -> None:
-        """Wait until all have their certificates, and begin to dial."""
+        """Wait until all nodes have their certificates and start to connect."""
         assert self._process.stdout is not None
         self._process.stdout.readline()
 
@@ -56,7 +56,7 @@ class Crowd:
         return report
 
     async def connected(self) -> float:
-        """Seconds until all have a session."""
+        """Return the seconds until all nodes have a session, or LIMIT_S if that takes too long."""
         began = CLOCK.monotonic()
         while (await self.ask())["connected"] < self._count:
             if CLOCK.monotonic() - began > LIMIT_S:
@@ -90,7 +90,7 @@ async def crowd_of(
 
 
 async def scaled(client: AsyncClient, replicas: int, *, every_s: float = 0.25) -> float:
-    """Seconds until so many pods are ready on hollow nodes. Raises TimeoutError when no more get ready."""
+    """Scale the load on the hollow nodes, and return the seconds until it is ready. Raises TimeoutError if it stalls."""
     spec = {"nodeSelector": {"hollow": "true"}, "containers": [{"name": "c", "image": IMAGE}]}
     template = {"metadata": {"labels": {"app": "load"}}, "spec": spec}
     load = {

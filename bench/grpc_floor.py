@@ -21,7 +21,7 @@ async def _put(_request: bytes, _context: object) -> bytes:
 
 
 async def main(port: int, key: bytes, certificate: bytes, ca: bytes) -> None:
-    """Serve until ended; a line on the standard output says that it is serving."""
+    """Serve until killed. Print a line when the server is ready."""
     server, put = grpc.aio.server(options=OPTIONS), {"Put": grpc.unary_unary_rpc_method_handler(_put)}
     server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("etcdserverpb.KV", put)])
     server.add_secure_port(f"127.0.0.1:{port}", grpc.ssl_server_credentials([(key, certificate)], ca, True))

@@ -40,7 +40,7 @@ AMOUNTS: Final = {"cpu": "32", "memory": "256Gi", "pods": "250", "ephemeral-stor
 
 
 async def _sleep(seconds: float) -> None:
-    """Hundreds of agents that poll fifty times a second would leave their process no time for anything else."""
+    """Sleep for at least LOOK_S. Hundreds of agents that poll fifty times a second would saturate the process."""
     await asyncio.sleep(max(seconds, LOOK_S))
 
 
@@ -50,7 +50,7 @@ class Record:
 
     heartbeats: int = 0
     worst_s: float = 0.0  # from sending a heartbeat to its acknowledgement
-    late_s: float = 0.0  # by how much this process itself kept its nodes waiting: part of the above
+    late_s: float = 0.0  # the scheduling delay in this process, which is included in `worst_s`
     begun: int = 0
     lost: int = 0
 
@@ -64,7 +64,10 @@ class Record:
 
 
 class _Session(ControlPlane):
-    """`dialling` is shared by all nodes: one processor that begins thousands of TLS handshakes at once ends none in time."""
+    """A hollow node's session.
+
+    The shared semaphore `dialling` limits concurrent TLS handshakes. Thousands at once would all time out on one CPU.
+    """
 
     dialling: asyncio.Semaphore
     _dials = False
@@ -79,7 +82,7 @@ class _Session(ControlPlane):
         self.dialling.release()
 
     def unpack(self, packed: bytes, handler: Handler) -> None:
-        """Messages for all nodes are received but not decoded: real nodes do that on processors of their own."""
+        """Skip decoding the changes that all nodes receive. Real nodes decode them on their own CPUs."""
 
 
 class HollowNode:
@@ -207,7 +210,7 @@ async def _watch(record: Record, clock: Clock) -> None:
 
 
 async def serve(members: Sequence[str], pki: Path, count: int, at_once: int) -> None:
-    """Run so many nodes until the standard input ends; each line of it is answered with what happened since the last."""
+    """Run `count` nodes until standard input ends. For each input line, print the statistics since the previous line."""
     clock, entropy, record = SystemClock(), SystemEntropy(), Record()
     _Session.dialling = asyncio.Semaphore(at_once)
     authority = PkiFolder(pki).authority(clock)

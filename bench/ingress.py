@@ -32,7 +32,7 @@ from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 
 BACKEND, FLOOR, HTTP, HTTPS, ALIKE = range(18_701, 18_706)
 CONNECTIONS = 16
-ROUNDS = 25  # short ones, in turn: the machine's speed changes within seconds
+ROUNDS = 25  # short, alternating rounds, because the machine's speed changes within seconds
 ROUND_S = 0.4
 HOSTS = 1_000
 CHANGES = 20
@@ -47,7 +47,7 @@ FORWARDED = {
 
 
 class LoadConnection(asyncio.Protocol):
-    """One connection that always has one request under way."""
+    """A connection that always has one request in flight."""
 
     def __init__(self, answered: list[int]) -> None:
         self._answered = answered
@@ -63,7 +63,7 @@ class LoadConnection(asyncio.Protocol):
 
 
 async def _load(port: int, pid: int) -> tuple[float, float]:
-    """Requests a second, and for each second of the proxy's processor time."""
+    """Return the requests per second, and the requests per second of the proxy's CPU time."""
     answered = [0]
     loop = asyncio.get_running_loop()
     began, spent = CLOCK.monotonic(), cpu_s(pid)
@@ -125,7 +125,7 @@ def _start(configuration: dict[str, Any]) -> subprocess.Popen[bytes]:
 
 
 def _ingress(number: int, path: str = "/") -> ingresses.TranslatedIngress:
-    """Translated by itself, as the leader does it when it changes."""
+    """Build and translate a single Ingress, as the leader does when an Ingress changes."""
     backend = {"service": {"name": "web", "port": {"number": 80}}}
     paths = [{"path": path, "pathType": "Prefix", "backend": backend}]
     spec = {"rules": [{"host": f"h{number}.example", "http": {"paths": paths}}]}
@@ -146,7 +146,7 @@ class Node:
         self.proxy = EnvoyManager(folder, "bench", self.assignments, CLOCK, lambda _reason, message: print(message))
 
     def serve(self, served: Sequence[ingresses.TranslatedIngress]) -> None:
-        """Join all, and send the differences."""
+        """Merge the routes of all Ingresses, and update the changed hosts in the proxy."""
         tables, ports = ingresses.join(served)
         hosts = self.assignments.objects[ProxyHost.KIND]
         for table, members in tables.items():

@@ -1,6 +1,4 @@
-"""A whole control plane in this process, without a network, whose nodes are only objects: its cost is this process'
-CPU.
-"""
+"""Runs a control plane in this process, so that its CPU time can be measured. It has no network and no agents."""
 
 from __future__ import annotations
 
@@ -27,7 +25,7 @@ STATUS = {"allocatable": {"cpu": "400", "memory": "800Gi", "pods": "1100"}, "con
 
 
 class AlwaysHeard:
-    """Every node was heard from just now."""
+    """Reports a fresh heartbeat for every node."""
 
     deaf = False
 
@@ -43,7 +41,7 @@ class ControlPlane:
 
 @asynccontextmanager
 async def control_plane(nodes: int = 0) -> AsyncIterator[ControlPlane]:
-    """API, controllers and scheduler, once they know so many nodes."""
+    """Run the API, the controllers and the scheduler with this number of Node objects."""
     store, network = LocalStore(CLOCK), ClusterNetwork(cluster_cidr="10.0.0.0/8")
     context = ApiContext(store, Leadership("bench", alone=True), CLOCK, ENTROPY, network=network)
     client = AsyncClient(LocalTransport(Handlers(context), identity.member("bench")), entropy=ENTROPY, lossless=False)

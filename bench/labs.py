@@ -14,7 +14,7 @@ from lab import hosts
 from lab.topology import Topology
 
 ROUNDS = 3
-SETTLE_S, WATCH_S = 10.0, 20.0  # after the last change; how long use of CPU is counted
+SETTLE_S, WATCH_S = 10.0, 20.0  # the pause after the last change, and the time over which CPU usage is measured
 
 
 def _process_tree(pid: int) -> list[int]:
@@ -57,7 +57,7 @@ def at_rest(topology: Topology) -> list[Figure]:
 
 
 def command(topology: Topology) -> Figure:
-    """`steer get pods` as a whole process, beside one that only loads the libraries that it is made with."""
+    """Time `steer get pods`, compared with a Python process that only imports the same libraries."""
     floor = [sys.executable, "-c", "import click, google.protobuf.any_pb2, grpc.aio, msgspec, yaml"]
     ours, bare = (
         median(timed(partial(subprocess.run, argv, check=True, capture_output=True)) for _ in range(9))

@@ -1,4 +1,4 @@
-"""What measuring costs: the agent's CPU with 100 idle pods, and how old the leader's samples are."""
+"""Measures the agent's CPU usage for the metrics of 100 idle pods, and the age of the leader's samples."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ AGE_LIMIT_S = 15.5  # one interval, plus delivery
 
 
 async def _share(pid: int, topology: Topology, *, scraped: bool) -> float:
-    """Per cent of a core that a process uses, while Prometheus reads its largest page or does not."""
+    """Return a process's CPU usage in per cent of a core. With `scraped`, /metrics/cadvisor is scraped meanwhile."""
     began, used = CLOCK.monotonic(), cpu_s(pid)
     while CLOCK.monotonic() - began < SPAN_S:
         if scraped:
@@ -32,7 +32,7 @@ async def _share(pid: int, topology: Topology, *, scraped: bool) -> float:
 
 
 async def _oldest(topology: Topology) -> float:
-    """The greatest age that a node's sample reaches in the leader's memory, asked four times a second over two intervals."""
+    """Return the maximum age of a node's sample on the leader, polled four times a second for two intervals."""
     pki, oldest = topology.directory / "pki", 0.0
     tls = ssl.create_default_context(cafile=str(pki / "ca.crt"))
     tls.load_cert_chain(pki / "admin.crt", pki / "admin.key")

@@ -1,10 +1,8 @@
-"""Many nodes, much work, and one bystander: whether heartbeats wait, sessions are lost, or its pod is restarted.
+"""Checks whether many busy nodes cause late heartbeats, lost sessions, or the restart of an unrelated pod.
 
-One member looks after `HOLLOW` hollow nodes (`bench.hollow`) and a real one, on which a pod runs that has nothing to do
-with the load. A Deployment is scaled up on the hollow nodes; then the only member is killed and comes back, and all
-agents come to it at once.
-
-Then `MANY` hollow nodes come at once to three members, whose leader must stay the leader.
+One member serves `HOLLOW` hollow nodes (`bench.hollow`), and a real node that runs the unrelated pod. A Deployment is
+scaled up on the hollow nodes. Then the member is killed and restarted, so all agents reconnect at once. Finally, `MANY`
+hollow nodes connect to three members at once, which must not cause a leader change.
 """
 
 from __future__ import annotations

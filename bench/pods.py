@@ -1,7 +1,7 @@
-"""Pods started and deleted on one node, beside the bare runtime doing the same containers, two at a time.
+"""Measures starting and deleting pods on one node, compared with bare containerd.
 
-The floor is `ctr run -d` on the same containerd and the same image. Ours does more with each: schedules, gives it an
-address and a network, volumes and logs, and reports it Ready through a durable log.
+The baseline ("floor") is `ctr run -d`, two at a time, with the same containerd and image. Steersman also schedules each
+pod, sets up its network, volumes and logs, and stores its Ready status durably.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What NetworkPolicies cost a node: one pod more in a cluster that has many, with nftables as the floor.
+"""Measures a node's time to add one pod to many NetworkPolicies, compared with bare nftables. Needs root and ip.
 
-Needs root and ip. Every policy names all pods by a selector of its own, so that each pod is in every set: the worst case.
+This is the worst case: each policy selects all pods with a different selector, so every pod is in every set.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ async def measure() -> list[Figure]:
 
 
 def _floor(clock: Clock) -> float:
-    """Milliseconds for the same elements in sets of a table of their own, by nothing but the library."""
+    """Return the milliseconds that the nftables library alone needs to add one address to the same number of sets."""
     nft = Nftables()
     sets = [f"s{number}" for number in range(POLICIES)]
     nft.run(["add table ip floor", *(f"add set ip floor {name} {{ type ipv4_addr; }}" for name in sets)])

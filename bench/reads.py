@@ -36,7 +36,7 @@ async def _fill(server: Server, count: int) -> None:
 
 async def _list_ms(server: Server, query: str, items: int) -> float:
     connection, request = await Connection.open(server.port, server.tls), request_of("GET", f"{EVERYWHERE}?{query}")
-    _, body = await connection.ask(request)  # the first makes the index
+    _, body = await connection.ask(request)  # the first request builds the index
     assert len(json.loads(body)["items"]) == items, body[:300]
     used = server.cpu_s
     for _ in range(REPEATS):
@@ -59,7 +59,7 @@ async def _longest_wait_ms(server: Server) -> float:
 
 
 async def _write_us(server: Server, count: int) -> float:
-    """CPU of a write that so many watchers are notified of, each before the next write."""
+    """Return the CPU microseconds per write with `count` watchers. Each write waits until all watchers have its event."""
     writer, *watchers = [await Connection.open(server.port, server.tls) for _ in range(count + 1)]
     watch = request_of("GET", f"{NAMESPACE}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")
     streams = [watcher.follow(watch) for watcher in watchers]

@@ -1,10 +1,10 @@
-"""Kubernetes' REST protocol on loopback: one member, TLS with client certificates, fsync on; beside it the floor, a
-bare aiohttp server.
+"""Measures the REST API of one member on loopback, with client certificates and fsync.
 
-The floor decodes nothing, checks nothing and keeps documents in a dict, so its figures are those of the HTTP server,
-TLS and this client alone. The client is as thin as Python allows, because it shares two cores with what it measures.
-Single figures vary by a factor of two on a shared machine: each is the median of `ROUNDS`, floor and member in turn,
-and a spin of both cores stands beside them as a gauge.
+The baseline ("floor") is a bare aiohttp server that keeps documents in a dict without decoding or validating them. It
+shows the cost of HTTP, TLS and the client. The client is minimal, because it shares two cores with the server.
+
+Single measurements vary by a factor of two on a shared machine. Each figure is therefore the median of `ROUNDS` rounds,
+which alternate between the floor and the member. A busy loop on both cores gauges the machine's speed.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ NAMESPACE = "/api/v1/namespaces/default/configmaps"
 
 
 def config_map(name: str) -> bytes:
-    """A ConfigMap of the size that a list of 2,000 in 1.3 MB has."""
+    """Return a ConfigMap whose size makes a list of 2,000 about 1.3 MB."""
     document = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -43,7 +43,7 @@ def _new(server: Server, count: int) -> Callable[[int], bytes]:
 
 
 async def _added_bytes(member: Server) -> int:
-    """What a member adds to an object: uid, times, owners of fields. The floor's lists are padded by as much."""
+    """Return the bytes of metadata that a member adds to an object. The floor pads its list items by this size."""
     connection, document = await Connection.open(member.port, member.tls), config_map("bench-size")
     _, stored = await connection.ask(request_of("POST", NAMESPACE, document))
     connection.close()
@@ -51,7 +51,7 @@ async def _added_bytes(member: Server) -> int:
 
 
 async def measure(server: Server, pad: int = 0) -> None:
-    """One round of everything."""
+    """Run one round of all measurements."""
     used = server.cpu_s
     rate, times = await loaded(server, CREATES, _new(server, CREATES), 201)
     server.note("create cost", (server.cpu_s - used) / CREATES * 1e6)
@@ -90,7 +90,7 @@ async def measure(server: Server, pad: int = 0) -> None:
 
 
 async def _events(server: Server) -> None:
-    """From sending a creation to its event at a watcher on another connection."""
+    """Measure the latency from a create request to its watch event on another connection."""
     watcher = await Connection.open(server.port, server.tls)
     watcher.follow(
         request_of("GET", f"{NAMESPACE}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")

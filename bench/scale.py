@@ -58,7 +58,7 @@ async def _create_ms(client: AsyncClient, leader: int) -> float:
 
 
 async def _at_rest(leader: int) -> float:
-    """The share of a core, once earlier work has finished."""
+    """Return the idle leader's CPU usage in cores, after a pause for earlier work to finish."""
     await asyncio.sleep(REST_S / 2)
     used = cpu_s(leader)
     await asyncio.sleep(REST_S)
@@ -70,7 +70,7 @@ async def _revision(client: AsyncClient) -> int:
 
 
 async def _one_more(client: AsyncClient, leader: int, pods: int) -> list[Figure]:
-    """From one more replica to its being ready: writes, and CPU beyond what the same time costs at rest."""
+    """Measure the writes and the CPU time for adding one replica. The leader's idle CPU usage is subtracted."""
     rest, costs, writes, alone = await _at_rest(leader), [], [], []
     for more in range(1, SINGLE + 1):
         revision, used = await _revision(client), cpu_s(leader)
@@ -148,7 +148,7 @@ async def _figures(topology: Topology, size: Size) -> AsyncIterator[Figure]:
 
 
 async def _measure(topology: Topology, size: Size, smaller: dict[str, float]) -> list[Figure]:
-    """The rows of one size; `smaller` has the values of the size before, and then those of this one."""
+    """Return the figures for one size. `smaller` holds the previous size's values, and is updated in place."""
     rows = []
     async for figure in _figures(topology, size):
         row = replace(figure, what=f"{size.nodes:,} nodes, {size.pods:,} pods: {figure.what}")

@@ -1,6 +1,4 @@
-"""What the sessions of many nodes cost a leader apart from the network: CPU until all are welcomed and know each other,
-and the bytes sent.
-"""
+"""Measures the leader's CPU time and bytes sent when many nodes open sessions, without a network."""
 
 from __future__ import annotations
 
@@ -19,7 +17,7 @@ from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 
 SIZES: Final = 100, 1_000
-LIMIT_MS: Final = 5.0  # of CPU for each
+LIMIT_MS: Final = 5.0  # CPU time per node
 QUIET_S: Final = 0.5
 
 
@@ -50,7 +48,7 @@ class _Agent:
 
 
 async def _begun(count: int) -> tuple[float, float]:
-    """CPU seconds and bytes for each of so many nodes that come at once."""
+    """Return the CPU seconds and bytes per node when `count` nodes connect at once."""
     async with control_plane() as plane:
         cluster = Mock(leader_channel=lambda: None, member_addresses=lambda: ["control-1:7443"])
         heartbeats = Heartbeats(CLOCK)

@@ -34,13 +34,13 @@ LIST_ROUNDS = 5
 WATCHERS, WATCHED_WRITES = 1_000, 10
 FAILOVERS = 5
 STORED, STORED_BATCH = 100_000, 500
-TRY_S = 0.3  # of a write while there is no leader: both servers would keep it waiting for longer
+TRY_S = 0.3  # the timeout of a write during failover; both servers would otherwise hold it for longer
 
 Results = dict[str, float]
 
 
 async def _rate(clients: int, work: Callable[[int], Awaitable[Any]]) -> float:
-    """Calls per second of so many clients, each one call after the other."""
+    """Return the total calls per second of concurrent clients, each of which makes one call at a time."""
     done = 0
     begin = CLOCK.monotonic()
 

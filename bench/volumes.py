@@ -1,6 +1,4 @@
-"""A volume of the class `local` beside a directory of the disk that it is on: writing a large file, and committing
-small records.
-"""
+"""Compares a `local` volume with a plain directory on the same disk, for large writes and small synced writes."""
 
 from __future__ import annotations
 
@@ -36,7 +34,7 @@ def _large(folder: Path) -> float:
 
 
 def _commits(folder: Path, *, grows: bool) -> float:
-    """Records a second, each on the disk before the next; in a file that grows, or over what is there, as databases do it."""
+    """Return the synced records per second. With `grows` they are appended, and otherwise they overwrite old records."""
     data = os.urandom(RECORD)
     with (folder / "journal").open("wb", buffering=0) as file:
         if not grows:
@@ -52,7 +50,7 @@ def _commits(folder: Path, *, grows: bool) -> float:
 
 def run() -> list[Figure]:
     """Measure on the disk below /var/lib/steersman."""
-    mounts.unshare(mounts.CLONE_NEWNS)  # what is mounted here goes with this process
+    mounts.unshare(mounts.CLONE_NEWNS)  # the mounts disappear when this process exits
     mounts.mount("none", "/", flags=mounts.MS_REC | mounts.MS_PRIVATE)
     with tempfile.TemporaryDirectory(prefix="bench-", dir="/var/lib/steersman") as name:
         folder = Path(name)
@@ -77,7 +75,7 @@ def run() -> list[Figure]:
 ROWS: Final = (  # the last column is the minimum speed relative to the directory
     ("large", "a large file", "MB/s", MIN_RATIO),
     ("commits", "records of 8 KB over older ones, each synced", "/s", MIN_RATIO),
-    ("appends", "the same at the end of a file", "/s", None),  # two file systems have to note that it grew
+    ("appends", "the same at the end of a file", "/s", None),  # both file systems must record the growth
 )
 
 

@@ -1,8 +1,8 @@
-"""What explanations cost a write: creations, after every few thousand of which somebody asks why, what changed or what it led to.
+"""Measures the CPU time that explanations, such as `steer why`, add per write.
 
-In process, on a store in memory, and by the processor's time. Nothing is kept for these answers when a write is made,
-so what they cost is the time of the questions, with what those have to read of the writes before them. That is measured
-by itself: two runs of writes differ by more.
+It runs in process on an in-memory store, and asks one question after every few thousand creations. Writes store nothing
+extra for the answers, so the whole cost is in the questions, which read the earlier writes. The questions are timed
+separately, because their cost is smaller than the variation between two runs of writes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from steersman.client import AsyncClient
 from steersman.v1 import objects_pb2 as pb
 
 ROUNDS = 8  # each question twice
-WRITES = 4_000  # a second or two: as often as an anxious person asks
+WRITES = 4_000  # between two questions, which is a second or two
 NODES, REPLICAS = 20, 50
 TEMPLATE = {
     "metadata": {"labels": {"app": "web"}},
@@ -38,7 +38,7 @@ async def _write(client: AsyncClient, prefix: str) -> None:
 
 
 async def _ask(client: AsyncClient, pod: str, number: int) -> float:
-    """One of the questions; returns the processor time that it took."""
+    """Ask one question, and return the CPU time that it took."""
     began = time.process_time()
     match number % 4:
         case 0:
@@ -62,7 +62,7 @@ async def _measure() -> list[Figure]:
         for number in range(ROUNDS):
             began = time.process_time()
             await _write(plane.client, f"quiet-{number}")
-            await asyncio.sleep(0.1)  # in which the caches take them in
+            await asyncio.sleep(0.1)  # let the caches catch up
             quiet.append(time.process_time() - began)
             asked.append(await _ask(plane.client, pod, number))
     alone, share = mean(quiet) / WRITES * 1e6, mean(asked) / WRITES * 1e6
@@ -80,5 +80,4 @@ async def _measure() -> list[Figure]:
 
 
 def run() -> list[Figure]:
-    """The figures."""
     return asyncio.run(_measure())

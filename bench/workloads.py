@@ -1,7 +1,6 @@
-"""StatefulSets with claims beside the same pods of a Deployment without, a DaemonSet over many nodes, and Deployments
-of few and many pods.
+"""Measures StatefulSets with claims against a Deployment without claims, and large DaemonSets and Deployments.
 
-The nodes of the latter two are only objects: what is measured is the control plane's CPU.
+The large workloads use Node objects without agents, so they measure only the control plane's CPU time.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ ROUNDS = 3
 PODS = 50
 ORDERED = 10
 NODES = 1_000
-PARALLEL_LIMIT = 1.3  # times the Deployment
+PARALLEL_LIMIT = 1.3  # a multiple of the Deployment's time
 NEXT_LIMIT_S = 0.2
 CPU_LIMIT_S = 5.0
 SIZES = 500, 5_000
@@ -51,7 +50,7 @@ def _workload(kind: str, *, claims: bool = False, **spec: Any) -> dict[str, Any]
 
 
 async def _started(client: AsyncClient, workload: dict[str, Any], count: int) -> tuple[float, list[float]]:
-    """Seconds from apply until all pods are Ready, and from each one's Ready until the next one runs."""
+    """Return the seconds until all pods are Ready, and the delays between a pod being Ready and the next pod running."""
     begin = CLOCK.monotonic()
     (result,) = await client.apply(workload)
     assert result.error is None, result.error
@@ -73,7 +72,7 @@ async def _started(client: AsyncClient, workload: dict[str, Any], count: int) ->
 
 async def _cleared(client: AsyncClient, kind: str) -> None:
     await client.delete(f"apps/v1/{kind}", "many", "default", propagation="Foreground")
-    for left in (f"apps/v1/{kind}", "v1/PersistentVolumeClaim", "v1/PersistentVolume"):  # they go after its pods
+    for left in (f"apps/v1/{kind}", "v1/PersistentVolumeClaim", "v1/PersistentVolume"):  # deleted after the pods
         while (await client.list(left)).items:
             await asyncio.sleep(0.01)
 
@@ -102,7 +101,7 @@ async def measure_stateful_sets(name: str) -> list[Figure]:
 
 
 async def measure_daemon_set() -> list[Figure]:
-    """CPU from applying it until each node has its pod."""
+    """Measure the CPU time from applying a DaemonSet until each node has a pod."""
     async with control_plane(NODES) as plane:
         client = plane.client
         begin = time.process_time()
@@ -130,7 +129,7 @@ async def _be_agents(client: AsyncClient) -> None:
 
 
 async def _scaled(client: AsyncClient, count: int) -> float:
-    """CPU from applying a Deployment of so many pods until its status says that all are available."""
+    """Return the CPU seconds from applying a Deployment until its `count` replicas are available."""
     begin = time.process_time()
     (result,) = await client.apply(_workload("Deployment", replicas=count))
     assert result.error is None, result.error
@@ -141,7 +140,7 @@ async def _scaled(client: AsyncClient, count: int) -> float:
 
 
 async def measure_deployment() -> list[Figure]:
-    """What a pod costs a Deployment that has few, and one that has many."""
+    """Measure the CPU time per pod in small and large Deployments."""
     figures = []
     for count in SIZES:
         async with control_plane(100) as plane:

@@ -96,7 +96,10 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
 
 
 def readiness_problem(host: Host, flags: Flags) -> str:
-    """The Node stays Ready for a while without an agent, so the new agent is asked first."""
+    """Return why the node is not ready, or "".
+
+    The agent's health is checked first, because a Node stays Ready for a while after its agent has stopped.
+    """
     name = flags.get("--name")
     if problem := _health_problem(flags):
         return problem

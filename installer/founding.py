@@ -29,7 +29,7 @@ def begin(host: Host, initial_cluster: str) -> None:
 
 
 def join_through(host: Host, servers: Sequence[str]) -> None:
-    """Members with an external etcd need no servers."""
+    """Make a member without a Raft log join through these servers. With an external etcd, the list may be empty."""
     _write(host, "# Used only while the member has no Raft log.", f"--join={','.join(servers)}" if servers else "")
 
 

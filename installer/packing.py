@@ -296,7 +296,7 @@ def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 def archive_for(archive: Path, target: Platform) -> Path:
-    """The archive itself if it fits, or else a conversion that is kept beside it. Raises InstallError."""
+    """Return the archive if it fits the platform, or else a converted copy in its directory. Raises InstallError."""
     source = Release.of_archive(archive)
     if source.platform == target:
         return archive

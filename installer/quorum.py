@@ -211,7 +211,7 @@ def _replace_log(host: Host, flags: Flags, own: pb.ClusterStatus, confirm: Calla
 
 
 def _result(host: Host, flags: Flags, record: Record) -> dict[str, Any]:
-    """Raises InstallError if former members run a second cluster."""
+    """Return the summary of the recovery. Raises InstallError if former members run a second cluster."""
     name = flags.get("--name")
     with member.connect(host, [member.grpc_address(flags)]) as client:
         members = sorted(other.name for other in client.members().members)

@@ -43,7 +43,7 @@ def install_archive(host: Host, archive: Path) -> Path:
 
 
 def _install(host: Host, release: Release, fill: Callable[[Path], object]) -> Path:
-    """The directory appears when it is complete."""
+    """Install a release atomically unless it exists, and return its directory. `fill` writes its files."""
     directory = host.layout.releases / release.id
     if (directory / packing.VERSION_FILE).exists():
         return directory

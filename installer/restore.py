@@ -74,9 +74,10 @@ def restore(
     *,
     delete_missing_nodes: bool = False,
 ) -> dict[str, Any]:
-    """Restore a cluster, or continue to. The result's `failed` lists the images and volumes that are still missing.
+    """Restore a cluster, or resume an interrupted restore.
 
-    `confirm` gets a question, and raises unless the user agrees.
+    `confirm` is called with a question, and must raise unless the user agrees. The result's `failed` lists the images
+    and volumes that are still missing.
     """
     record = _record_to_continue(host, backup_id, options)
     host.progress(f"reading the repository {restic.display_name}")
@@ -135,7 +136,10 @@ def _save(host: Host, record: Record) -> None:
 
 
 def _record_to_continue(host: Host, backup_id: str, options: Options) -> Record | None:
-    """None if the host has no log yet. Raises InstallError if it has data that this restore did not write."""
+    """Return the record of the restore to resume, or None if the host has no Raft log.
+
+    Raises InstallError if the host has data that this restore did not write.
+    """
     layout, path = host.layout, _record_path(host)
     if layout.unit(AGENT).exists() and not layout.unit(MEMBER).exists():
         raise InstallError("this host is a node: use another, or run `steer cluster uninstall --keep-volumes` first")
@@ -298,7 +302,10 @@ def _missing_nodes(host: Host, client: Client, timeout_s: float) -> list[str]:
 
 
 def _delete_if_off(host: Host, client: Client, name: str) -> bool:
-    """A surviving node may only lack the new control host's address. Its volumes are newer than the backup."""
+    """Delete a Node unless an agent is listening at its address. Return whether it was deleted.
+
+    A surviving node may only lack the new control host's address, and its volumes are newer than the backup.
+    """
     status = client.get("nodes", name).get("status", {})
     port = status.get("daemonEndpoints", {}).get("kubeletEndpoint", {}).get("Port") or KUBELET_PORT
     own_addresses = {(units.installed_flags(host.layout, AGENT) or Flags()).get("--address")}

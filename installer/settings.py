@@ -75,7 +75,10 @@ class Settings(msgspec.Struct, frozen=True, rename="camel"):
         return cls.decode(path.read_bytes()) if path.exists() else None
 
     def write(self, host: Host, owner: str) -> None:
-        """Nodes get only the address plan of the members' flags, which may contain secrets."""
+        """Write the settings for joining control hosts and for joining nodes.
+
+        The members' flags may contain secrets, so nodes get only the flags for address ranges.
+        """
         ranges = [str(flag) for flag in Flags.parse(self.control_flags) if flag.name in RANGES.names]
         for control, settings in ((True, self), (False, Settings(self.cluster, ranges, self.node_flags))):
             path = PkiFolder(host.layout.pki).join_settings(control=control)

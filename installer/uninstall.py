@@ -69,7 +69,11 @@ def volumes(host: Host) -> list[str]:
 
 
 def effect_on_cluster(host: Host, *, force: bool) -> Effect:
-    """Raises InstallError if the control plane is unreachable or nodes would lose it, unless `force` is set."""
+    """Determine how uninstalling this host affects the cluster.
+
+    Without `force`, raises InstallError if the control plane is unreachable, or if nodes would lose their control
+    plane.
+    """
     if journal := _unfinished(host):
         return journal.effect
     flags = units.installed_flags(host.layout, MEMBER)
@@ -98,18 +102,18 @@ def effect_on_cluster(host: Host, *, force: bool) -> Effect:
 
 
 def _connect(host: Host, flags: Flags) -> Client:
-    """The local member comes last, because it may be down or already removed."""
+    """Connect to the cluster. The local member is tried last, because it may be down or already removed."""
     return member.connect(host, [*member.peers(host, flags), member.grpc_address(flags)])
 
 
 def _is_local(other: pb.Member, flags: Flags) -> bool:
-    """A host that has replaced this one may have the same name."""
+    """Return whether a member is on this host. The name is not enough, because a replacement host may reuse it."""
     same_address = not member.has_raft(flags) or other.raft_address == flags.get("--raft-listen")
     return other.name == flags.get("--name") and same_address
 
 
 def uninstall(host: Host, effect: Effect, *, delete_volumes: bool, force: bool, timeout_s: float) -> dict[str, Any]:
-    """Raises InstallError if the host cannot leave its cluster, unless `force` is set."""
+    """Leave the cluster and remove Steersman. Without `force`, raises InstallError if the host cannot leave."""
     layout = host.layout
     kept = [] if delete_volumes else volumes(host)
     if journal := _unfinished(host):

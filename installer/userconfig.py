@@ -67,7 +67,7 @@ def add(host: Host, cluster: str, members: Sequence[str], server: str) -> list[P
 
 
 def _add_to_kubectl(host: Host, config: ClusterConfig, user: invoker.Invoker) -> Path:
-    """Another current context stays, because it may be a production cluster."""
+    """Add the cluster to the user's kubeconfig. Keep the current context, which may be a production cluster."""
     path, added = userfiles.kubectl_file(user), kubeconfig.document(config)
     with userfiles.opened(path, user):
         present = kubeconfig.read(path)
@@ -87,7 +87,10 @@ def _endpoint(document: kubeconfig.Document, cluster: str) -> kubeconfig.Documen
 
 
 def _is_same_cluster(present: kubeconfig.Document, added: kubeconfig.Document, cluster: str) -> bool:
-    """A reinstalled cluster has another CA at the same address, and a reconfigured one the same CA at another."""
+    """Return whether the existing kubeconfig entry, if any, has the same server or the same CA.
+
+    One match is enough, because reinstalling a cluster changes its CA, and reconfiguring it can change its address.
+    """
     before, after = _endpoint(present, cluster), _endpoint(added, cluster)
     return not before or any(before.get(key) == after[key] for key in ("server", "certificate-authority-data"))
 

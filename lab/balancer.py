@@ -31,7 +31,8 @@ from steersman._files import write_atomically
 
 # A member's kernel answers within a millisecond, or the member is down. The second round is for a busy machine.
 CONNECT_TIMEOUTS_S = (0.05, 1.0)
-UNANSWERED = 2  # repetitions that close a connection, 0.6 s after the first try: kernels on one segment answer at once
+# A connection is closed after this many retransmissions (0.6 s). On one segment, a live kernel replies at once.
+UNANSWERED = 2
 RESET = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
 CHECK_S = 0.25  # between checks for dead connections
 CLONE_NEWNET = 0x40000000
@@ -62,7 +63,7 @@ class Relay(asyncio.Protocol):
         _relays.add(self)
 
     def join(self, peer: Relay) -> None:
-        """Pair two ends, pass on what came before, and let both read."""
+        """Connect two relays, forward their buffered data, and resume reading on both."""
         self.peer, peer.peer = peer, self
         for end, other in ((self, peer), (peer, self)):
             if end.early and other.transport is not None:
@@ -87,7 +88,7 @@ class Relay(asyncio.Protocol):
         if peer is None:
             return True  # `join` passes it on
         if peer.transport is None or peer.done:
-            return False  # closes this end once its output is written, and `connection_lost` the other
+            return False  # closes this end after flushing; `connection_lost` then closes the peer
         peer.transport.write_eof()
         return True
 
@@ -197,7 +198,7 @@ def write_routes(file: Path, routes: dict[str, list[str]]) -> None:
 
 
 def refresh(file: Path, routes: Routes, seen: int) -> int:
-    """Load the file unless it is the version that was `seen`; returns its version."""
+    """Reload the routes if the file's modification time differs from `seen`. Return the next value for `seen`."""
     try:
         mtime = file.stat().st_mtime_ns
         if mtime != seen:

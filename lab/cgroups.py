@@ -16,8 +16,8 @@ import signal
 from pathlib import Path
 
 ROOT = Path("/sys/fs/cgroup")
-ACCOUNTING_CONTROLLERS = ("cpuacct", "memory")  # controllers of version 1 that count what is used
-CONTROLLERS = ("cpu", "memory", "pids")  # of version 2: those that measure and limit hosts and pods
+ACCOUNTING_CONTROLLERS = ("cpuacct", "memory")  # the cgroup v1 controllers that measure usage
+CONTROLLERS = ("cpu", "memory", "pids")  # the cgroup v2 controllers that measure and limit hosts and pods
 MACHINE_SHARES = 10240  # CPU weight of a group: as much as ten ordinary processes (1024 each)
 
 
@@ -67,7 +67,7 @@ def _enable_controllers(group: str) -> None:
 
 
 def _allow_all_processors(root: Path, group: str) -> None:
-    """A new group of version 1's cpuset has no processors and no memory, and accepts no process until it has some."""
+    """Give new cgroup v1 cpusets the CPUs and memory nodes of their parents. An empty cpuset accepts no process."""
     above = root
     for part in Path(group).parts:
         for name in ("cpuset.cpus", "cpuset.mems"):

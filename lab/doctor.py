@@ -34,7 +34,7 @@ def _check_for_lab(topology: Topology) -> list[Finding]:
 
 
 def check_lab(config: ClusterConfig) -> Finding | None:
-    """Why the cluster is not running, if it is a lab of this machine and it is not."""
+    """Return a finding if the cluster is a lab on this machine that is not running."""
     topology = _lab_of(config)
     name = ("--name", config.name)
     if topology is None:
@@ -65,7 +65,7 @@ def _lab_of(config: ClusterConfig) -> Topology | None:
 
 
 def _check_ports(topology: Topology) -> list[Finding]:
-    """A stopped lab needs its ports back. A new lab chooses free ones."""
+    """Check that no other program has taken the ports of a stopped lab."""
     numbers = list(lab_ports.of(topology).values())
     listeners = ports.read(numbers)
     findings = []

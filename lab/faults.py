@@ -43,7 +43,7 @@ def link_down(topology: Topology, host: Host) -> Iterator[None]:
 
 @contextmanager
 def powered_off(topology: Topology, *victims: Host) -> Iterator[None]:
-    """Hosts without power; they are switched on again with the disks that they had."""
+    """Cut the power of hosts. On exit, boot them again with their existing disks."""
     with ExitStack() as healing:
         for host in victims:
             healing.callback(_switch_on, topology, host)
@@ -72,7 +72,7 @@ def split(topology: Topology, isolated: Collection[str]) -> Iterator[None]:
 
 
 def kill_service(topology: Topology, host: Host, service: str) -> None:
-    """`kill -9`; returns when the host's first process has started it again. Raises LabError."""
+    """Kill a service with SIGKILL, and wait until the host's init has restarted it. Raises LabError."""
     before = _wait_for_pid(topology, host, service)
     os.kill(before, signal.SIGKILL)
     _wait_for_pid(topology, host, service, other_than=before)
@@ -91,7 +91,7 @@ def _wait_for_pid(topology: Topology, host: Host, service: str, *, other_than: i
 
 @contextmanager
 def _started_with(topology: Topology, host: Host, service: str, environment: Mapping[str, str]) -> Iterator[None]:
-    """Kill a service and restart it with an environment of its own; at the end, restart it without."""
+    """Restart a service with extra environment variables. On exit, restart it without them."""
     file = topology.host_directory(host) / "etc" / Path(host_init.ENVIRONMENT_FILE).name
     file.write_text("".join(f"{name}={value}\n" for name, value in environment.items()))
     try:
@@ -191,7 +191,7 @@ def _copy(source: Path, target: Path) -> None:
 
 
 def _run_uninterrupted(*argv: str) -> None:
-    """Run a command, beyond the reach of a Ctrl-C."""
+    """Run a command so that Ctrl-C does not interrupt it."""
     subprocess.run(argv, check=True, process_group=0)
 
 

@@ -70,7 +70,7 @@ storage:
   delete: {{enabled: true}}
 http: {{addr: "{REGISTRY_ADDRESS}:{REGISTRY_PORT}", secret: lab}}
 """
-# A process enters its groups itself: Python could do that for it only while this program has no other threads.
+# A shell joins the cgroups before the exec. Python's preexec_fn would be unsafe while other threads run.
 ENTER = 'until [ "$1" = -- ]; do echo $$ >"$1" || exit 1; shift; done; shift; exec "$@"'
 
 
@@ -255,13 +255,13 @@ def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -
             env={name: value for name, value in os.environ.items() if name not in PROXY_VARIABLES},
         )
     while process.poll() is None and process.pid not in cgroups.processes(group):
-        time.sleep(0.001)  # from then on it is found there
+        time.sleep(0.001)  # callers find the process through its cgroup
     process.returncode = 0  # suppresses the "still running" warning: the process is meant to outlive this one
     return process.pid
 
 
 def _raise_file_limit() -> None:
-    """A login's soft limit is often 1,024 open files. The balancer and the uplink need one or two for each connection."""
+    """Raise the limit on open files, often 1,024. The balancer and the uplink need one or two per connection."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
 
@@ -336,7 +336,10 @@ def kill(topology: Topology, host: Host) -> None:
 
 
 def _thaw_volumes(group: str) -> None:
-    """End the freezing for a backup. The kernel outlives a lab's host, and frozen processes cannot be killed."""
+    """Thaw the volumes that a backup has frozen.
+
+    The kernel outlives a lab's host, and a process that is blocked on a frozen file system cannot be killed.
+    """
     for pid in cgroups.processes(group):
         with suppress(OSError):
             command_line = Path(f"/proc/{pid}/cmdline")

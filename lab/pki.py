@@ -75,6 +75,6 @@ def _is_due(certificate: Path) -> bool:
 
 
 def _write(certificate: Path, pair: CertificatePair) -> None:
-    """The key goes first: after a crash in between, the old certificate is still due, and both are written again."""
+    """Write the key and then the certificate. After a crash in between, renewal is still due and replaces both."""
     files.replace(certificate.with_suffix(".key"), pair.key)
     files.replace(certificate, pair.certificate)

@@ -153,7 +153,7 @@ async def pods_reported(client: AsyncClient, nodes: Collection[str], booted_at: 
 
 
 def timeout_message(topology: Topology, timeout: float) -> str:
-    """What runs on each host of a lab that was not ready in time, and where its logs are."""
+    """Describe a lab that did not become ready in time: each host's processes, and the location of the logs."""
     lines = [f"the lab was not Ready within {timeout:g} s:"]
     for host in topology.hosts:
         running = ", ".join(hosts.services(topology, host)) or "none"

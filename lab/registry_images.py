@@ -103,10 +103,12 @@ def catalogue() -> list[tuple[str, str, BuiltImage]]:
 
 
 def push_all(topology: Topology, samples: list[tuple[str, str, BuiltImage]]) -> None:
-    """Upload images to the registry host of bare hosts; call it in a thread of its own, which it moves into the lab's network.
+    """Upload images to the registry that bare hosts use.
+
+    Call this in a separate thread, because it moves the thread into the lab's network namespace.
 
     Raises:
-        LabError: the registry does not answer in time, or refuses.
+        LabError: the registry times out or rejects an image.
     """
     enter_network(topology.switch)
     url = f"http://{REGISTRY_ADDRESS}:{REGISTRY_PORT}"

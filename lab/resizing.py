@@ -97,7 +97,7 @@ async def _wait_until_announced(host: Host, client: AsyncClient) -> None:
 
 
 async def check_no_volumes(node: str, client: AsyncClient, progress: Progress) -> None:
-    """Check that the nodes have no volumes. Raises LabError if removing a node would delete the data of volumes."""
+    """Raise LabError if removing the node would delete the data of volumes."""
     listing = await list_volumes(client, node)
     if refusal := removal.refusal(node, listing, "--delete-volumes"):
         raise LabError(refusal)
@@ -110,11 +110,11 @@ async def check_no_volumes(node: str, client: AsyncClient, progress: Progress) -
 async def remove_host(
     topology: Topology, host: Host, progress: Progress, *, timeout: float | None = None, delete_volumes: bool = False
 ) -> None:
-    """Take a host out of the cluster, cut its power for good and throw its disk away.
+    """Remove a host from the cluster, power it off, and delete its disk.
 
     Raises:
-        LabError: the node has volumes and `delete_volumes` is not set, or the cluster would
-            lose its majority, or does not answer.
+        LabError: the node has volumes and `delete_volumes` is not set, the cluster would lose its quorum, or the
+            cluster does not respond.
     """
     cluster.check_root()
     remaining = topology.without(host.name)
@@ -148,7 +148,7 @@ async def _remove_member(host: Host, client: AsyncClient) -> None:
             return
         except ApiError as error:
             if error.reason == "NotFound":
-                return  # a member that was never added whole
+                return  # the member never finished joining
             if error.reason not in ("ServiceUnavailable", "Timeout"):
                 raise
         await asyncio.sleep(CATCH_UP_S)

@@ -141,7 +141,7 @@ class OpenListener:
         self._close: Callable[[], None] = lambda: None
 
     def turn(self) -> int:
-        """Which endpoint is tried first."""
+        """Return the round-robin counter that selects the first endpoint to try. It is 0 for sticky backends."""
         return 0 if self.backends.sticky else next(self._count)
 
     def _endpoint(self, client: str) -> Address | None:
@@ -180,7 +180,7 @@ class ListenerManager:
         self._open: dict[Listener, OpenListener] = {}
 
     async def follow(self, desired: Mapping[Listener, Backends]) -> bool:
-        """Open, update and close listeners; returns whether all that should be open are."""
+        """Open, update and close listeners to match `desired`. Return False if a listener could not be opened."""
         for listener in [listener for listener in self._open if listener not in desired]:
             self._open.pop(listener).close()
         complete = True

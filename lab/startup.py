@@ -65,13 +65,13 @@ async def up(
     timeout: float | None = None,
     restore: Path | None = None,
 ) -> Topology:
-    """Create or resume the lab and wait until it is Ready; without `timeout`, as long as this machine may need.
+    """Create or resume the lab, and wait until it is Ready. The default timeout depends on this machine's speed.
 
-    `settings` may also hold `monitoring`, which asks for Prometheus on any free port. When something fails, what was
-    started keeps running so that it can be inspected.
+    `settings` may also hold `monitoring`, which asks for Prometheus on any free port. After a failure, the started
+    hosts keep running so that they can be inspected.
 
     Raises:
-        LabError: the machine lacks something, the settings contradict the lab, a process exited, or time ran out.
+        LabError: a prerequisite is missing, the settings contradict the lab, a process exited, or the wait timed out.
     """
     settings = _with_offline_variable(settings, invoker)
     Topology(name, **{field: value for field, value in settings.items() if field != "monitoring"})  # validates them

@@ -53,7 +53,7 @@ class LabError(Exception):
 
 
 def check_name(name: str) -> None:
-    """Validate a cluster's name. Raises LabError when no cluster can have this name."""
+    """Raise LabError if a cluster name is invalid."""
     if not NAME.fullmatch(name):
         raise LabError(
             f"invalid cluster name {name!r}: use 1 to 40 lower-case letters, digits and hyphens, beginning with a "
@@ -118,7 +118,7 @@ class Topology:
 
     @property
     def kubeconfig(self) -> Path:
-        """For kubectl, as the administrator."""
+        """The path of the administrator's kubeconfig."""
         return self.directory / "kubeconfig"
 
     @property
@@ -176,7 +176,7 @@ class Topology:
 
     @property
     def monitoring(self) -> Host | None:
-        """The host that watches the others, where the lab has one."""
+        """The monitoring host, if the lab has one."""
         return Host("monitoring", "monitoring", MONITORING_ADDRESS) if self.prometheus_port else None
 
     @property

@@ -1,8 +1,8 @@
-"""Make folders, small files and links as they are listed, in one run.
+"""Create a list of directories, small files and links in one task.
 
-Ansible's own modules write one file each, and each run starts Python on the host: a second on a slow machine, ten on an
-emulated one. A role has a dozen files. What is as it should be is left alone; a file is replaced whole, so that nobody
-reads half of one.
+Ansible's own modules write one file per task, and a role has a dozen files. Each task starts Python on the host, which
+takes a second on a slow machine and ten seconds under emulation. This module leaves correct files unchanged, and
+replaces other files atomically.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ SHAPES = [("content", "link"), ("content", "directory"), ("link", "directory")]
 
 
 def is_right(entry: dict[str, Any]) -> bool:
-    """Whether the path is what the entry says, but for owner and mode."""
+    """Return whether the path matches the entry, ignoring its owner and mode."""
     path = entry["path"]
     if entry["absent"]:
         return not os.path.lexists(path)
@@ -78,7 +78,7 @@ def is_right(entry: dict[str, Any]) -> bool:
 
 
 def make(entry: dict[str, Any]) -> None:
-    """Bring the path into being, or end it."""
+    """Create, replace or delete the entry's path."""
     path = entry["path"]
     if entry["absent"]:
         os.unlink(path)
@@ -99,7 +99,7 @@ def make(entry: dict[str, Any]) -> None:
 
 
 def own(path: str, entry: dict[str, Any], *, check: bool) -> bool:
-    """Set owner and mode; answers whether they were others."""
+    """Set the owner and mode, except in check mode. Return whether they differed."""
     user = pwd.getpwnam(entry["owner"])
     group = grp.getgrnam(entry["group"]).gr_gid if entry["group"] else user.pw_gid
     mode = int(entry["mode"], 8)
@@ -140,7 +140,7 @@ def main() -> None:
             if (plain and own(path, entry, check=module.check_mode)) or not right:
                 changed.append(path)
         except KeyError as error:
-            if not module.check_mode:  # in check mode the user would have been made by a task before
+            if not module.check_mode:  # in check mode, the earlier task has not created the user
                 module.fail_json(msg=f"{path}: {error.args[0]}", changed_paths=changed)
             changed.append(path)
         except OSError as error:

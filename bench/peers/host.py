@@ -95,7 +95,10 @@ class _Hierarchy(NamedTuple):
 
 
 def _hierarchies(name: str) -> list[_Hierarchy]:
-    """With cgroup v1 the host stays below the caller's CPU group, so that it gets no larger share than its clients."""
+    """Return the mounted cgroup hierarchies, each with the host's group.
+
+    With cgroup v1, the host stays below the caller's CPU group, so that it gets no larger share than its clients.
+    """
     memberships = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
     cpu_group = next((path for _, controllers, path in memberships if "cpu" in controllers.split(",")), "/")
     hierarchies = []
@@ -156,7 +159,7 @@ class Host:
         return path
 
     def path(self, inside: str) -> Path:
-        """Where this process finds a file of the host."""
+        """Translate a path on the host to a path that this process can open."""
         return Path(f"/proc/{self.first_pid}/root{inside}")
 
     def wait_for(self, condition: Callable[[], T], what: str) -> T:

@@ -93,7 +93,7 @@ async def _containers(session: Session, client: AsyncClient, words: list[str]) -
 
 
 async def _suggest(session: Session, client: AsyncClient, line: _Line, usage: list[str], typed: str) -> list[str]:
-    """`usage` has the words of the arguments' usage line."""
+    """Return completions from the cluster. `usage` has the arguments in the command's usage line, such as POD."""
     arguments = line.arguments
     if line.open_option in OPTION_KINDS:
         return await _names(session, client, OPTION_KINDS[line.open_option])

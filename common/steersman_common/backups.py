@@ -24,7 +24,7 @@ class Problem(NamedTuple):
 
 
 def schedule_failure(status: BackupScheduleStatus) -> Problem | None:
-    """Why the schedule does not make or prune backups, if it does not."""
+    """Return the problem that keeps the schedule from making or pruning backups, or None."""
     retry = f"the next attempt is at {status.next_run}. To try now, run `steer backup schedule run`"
     if status.running_on:
         retry = "another attempt is running, and `steer backup schedule status` shows its progress"
@@ -42,7 +42,7 @@ def schedule_failure(status: BackupScheduleStatus) -> Problem | None:
 
 
 def schedule_problem(status: BackupScheduleStatus, now: dt.datetime) -> Problem | None:
-    """The schedule's failure, or else that a backup is overdue."""
+    """Return the problem of a schedule that is failing or overdue, or None."""
     if (failure := schedule_failure(status)) or now <= parse_time(status.overdue_at):
         return failure
     overdue = f"the scheduled backup has been overdue since {status.overdue_at}"

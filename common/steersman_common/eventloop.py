@@ -21,7 +21,7 @@ GRPC_READER: Final = "PollerCompletionQueue._handle_events"
 
 
 class EventLoop(uvloop.Loop):
-    """For `asyncio.Runner(loop_factory=EventLoop)`."""
+    """A uvloop event loop that wraps gRPC's socket reader. Use it as the `loop_factory` of `asyncio.Runner`."""
 
     def add_reader(self, fd: Any, callback: Callable[..., Any], *args: Any) -> None:  # type: ignore[override]
         function = getattr(callback, "func", callback)

@@ -12,7 +12,7 @@ from typing import Final
 
 from steersman_common.networkpolicies import INGRESS, Decision, Group, Labels, ParsedNetworkPolicy, Party, evaluate
 
-USER: Final = 60999  # and group: above the accounts that distributions create, and below systemd's dynamic users
+USER: Final = 60999  # UID and GID: above the distributions' accounts, and below systemd's dynamic users
 NAMESPACE_LABEL: Final = "steersman.io/ingress-proxy"  # "true": the proxies count as pods of this namespace too
 CHART_LABELS: Final = {"app.kubernetes.io/name": "ingress-nginx", "app.kubernetes.io/instance": "ingress-nginx"}
 POD_LABELS: Final = {

@@ -86,11 +86,13 @@ class Outcome(StrEnum):
 
 
 class ListSockets(Struct, frozen=True, tag=True):
-    """What listens in a pod's network, and whether these TCP ports accept connections from the node.
+    """Asks for a pod's listening sockets, and whether TCP ports accept connections from the node.
 
-    On the host network only `ports` are listed. `owners` looks up who holds them, which takes a look at every process.
-    Programs outside the pod are named only if `name_programs`. A port with a socket on all addresses is tried only if
-    `connect_to_all`, because applications notice connections.
+    Attributes:
+        ports: the ports to test. On the host network, only these ports are listed.
+        owners: find the owner of each socket, which requires a scan of all processes.
+        name_programs: also name the programs outside the pod.
+        connect_to_all: also test the ports that are bound to all addresses. Applications notice such connections.
     """
 
     namespace: str
@@ -135,7 +137,7 @@ class Resolve(Struct, frozen=True, tag=True):
 
 
 class Lookup(StrEnum):
-    """Where a name resolution ended."""
+    """The outcome of a name resolution."""
 
     RESOLVED = "resolved"
     HOSTS_FILE = "hosts file"

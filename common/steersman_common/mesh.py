@@ -27,7 +27,7 @@ API: Final = "default/kubernetes"  # never in the mesh: pods must reach it even 
 MAX_REQUESTS: Final = "steersman.io/max-requests"
 EJECT_AFTER: Final = "steersman.io/eject-after"
 USUAL_EJECT_AFTER: Final = 5
-_MAX_DIGITS: Final = 9  # of both numbers, which have 32 bits in Envoy
+_MAX_DIGITS: Final = 9  # so that numeric settings fit Envoy's 32-bit fields
 
 # The protocols that a port can declare with its appProtocol or the prefix of its name.
 HTTP: Final = frozenset(("http", "http2", "h2c", "grpc", "ws", "kubernetes.io/h2c", "kubernetes.io/ws"))
@@ -58,7 +58,7 @@ def table(service: str, port: int, consumer: str = "") -> str:
 
 
 def consumer_of(name: str) -> str:
-    """The namespace whose clients a table is for; "": all clients."""
+    """Return the namespace whose clients use a route table, or "" if all clients use it."""
     return name.partition("@")[2]
 
 

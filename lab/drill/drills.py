@@ -14,14 +14,14 @@ from steersman import ApiError, Client
 
 SYNC_S: Final = 0.5  # delay added to each fsync, as on a worn-out or overloaded disk
 CLOCK: Final = "+2h"
-LEAD_TRIES: Final = 100  # at moving leadership to the member that gets the fault
+LEAD_TRIES: Final = 100  # attempts to transfer leadership to the member that gets the fault
 LEAD_PAUSE_S: Final = 0.3
 LEAD_SEEN: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """Where a drill takes place: `leader` leads, `node` runs the singleton pod."""
+    """The cluster of a drill. `leader` is its leading member, and `node` runs the singleton pod."""
 
     hosts: Hosts
     client: Client

@@ -121,7 +121,7 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
 
 
 def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
-    """Run the drill on a lab; its pods are of `image`, a busybox. Raises ApiError, LabError."""
+    """Run the drill on a lab. `image` is the busybox image for its pods. Raises ApiError, LabError."""
     namespace = f"drill-{SystemEntropy().token(6)}"
     with Client.connect(topology.name, path=config) as client:
         client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})

@@ -71,10 +71,10 @@ class _LostDisk:
         self._topology = topology
         self._client = client
         self._namespace = namespace
-        self._container = ""  # the one that last said what it found
+        self._container = ""  # the ID of the last container that reported its rows
 
     def _rows_found(self) -> int | None:
-        """What a newly started container found in the volume; None while there is none."""
+        """Return how many rows a new container found in the volume, or None until a new container has reported."""
         status = next(iter(self._client.get(Pod, POD, self._namespace).status.container_statuses), None)
         if status is None or status.state.running is None or status.container_id == self._container:
             return None
@@ -163,7 +163,7 @@ class _LostDisk:
 
 
 def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
-    """Run the drill on a lab; its application is of `image`, a busybox. Raises ApiError, LabError."""
+    """Run the drill on a lab. `image` is the busybox image for its pods. Raises ApiError, LabError."""
     namespace = f"drill-{SystemEntropy().token(6)}"
     with Client.connect(topology.name, path=config) as client:
         client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})

@@ -23,7 +23,7 @@ from steersman.types import Node
 COMMAND_S: Final = 120.0
 SPARE_S: Final = 120  # added to a fault's duration, so that the drill has time to start and remove the fault
 AS_ROOT: Final = 'if [ "$(id -u)" = 0 ]; then sh -e; else sudo -n sh -e; fi'
-MEMBER, AGENT = "steersman-control", "steersman-node"  # units
+MEMBER, AGENT = "steersman-control", "steersman-node"  # systemd units
 FOLDER: Final = "/run/steersman-drill"  # exists while a fault is active
 TIMER: Final = "steersman-drill"
 DROP_IN: Final = f"/run/systemd/system/{MEMBER}.service.d/drill.conf"
@@ -31,13 +31,14 @@ TASKS: Final = "ctr --namespace steersman tasks"
 
 
 class Machines:
-    """`Hosts` that are reached by the command `ssh`, in which {name} and {address} stand for the host's.
+    """Implements `Hosts` over SSH.
 
     Args:
-        seconds: how long faults are to last.
+        ssh: the SSH command, with the placeholders {name} and {address} for the host.
+        seconds: the duration of each fault.
 
     Raises:
-        LabError: a host cannot be reached, or is not as `ansible/` leaves it.
+        LabError: a host is unreachable, or was not set up as the playbooks in `ansible/` do.
     """
 
     killed_means = "killed"

@@ -49,7 +49,7 @@ class _Steps:
 
 
 def judge(written: list[str], restored: list[str], problems: list[str]) -> tuple[Promise, ...]:
-    """`problems`: what failed while the backup was made, verified and restored."""
+    """Evaluate the drill. `problems` are the errors from creating, verifying and restoring the backup."""
     intact = sum(before == after for before, after in zip(written, restored, strict=False))
     return (
         Promise(

@@ -1,4 +1,4 @@
-"""One drill, from a healthy cluster to one that is healthy again."""
+"""Runs one drill: checks the cluster's health, injects a fault, and waits for recovery."""
 
 from __future__ import annotations
 
@@ -218,10 +218,10 @@ class _Run:
 def run(
     name: str, hosts: Hosts, connect: Callable[[], Client], seconds: float, image: str, progress: Progress
 ) -> Verdict:
-    """Run a drill; its applications are of `image`, a busybox.
+    """Run a drill. `image` is the busybox image for its pods.
 
     Raises:
-        LabError: the cluster is not healthy beforehand, does not recover, or lacks what the drill needs.
+        LabError: the cluster is unhealthy at the start, does not recover, or does not meet the drill's requirements.
     """
     if DRILLS[name].takes_node and len(hosts.nodes) < 2:
         raise LabError(

@@ -43,7 +43,7 @@ class Verdict:
         return all(promise.kept for promise in self.promises)
 
     def to_dict(self) -> dict[str, Any]:
-        """For `-o json`."""
+        """Return the verdict for `-o json`."""
         return {**asdict(self), "promises": [asdict(promise) for promise in self.promises], "kept": self.kept}
 
 
@@ -59,7 +59,10 @@ def places(most: int) -> Promise:
 
 
 def service(sent: int, explained: int, failed: int, longest_s: float) -> Promise:
-    """`explained`: failures before the cluster could notice what is wrong; `failed`: all others."""
+    """Evaluate the requests to a Service.
+
+    `explained` counts the failures before the cluster could detect the fault, and `failed` counts all other failures.
+    """
     words = f"{sent} requests, {failed} failed; the longest took {longest_s:.1f} s"
     if explained:
         words += f"; {explained} more failed before the cluster detected the unreachable node"

@@ -81,7 +81,7 @@ class Writer(_Watcher):
             self.acknowledged.append(name)
 
     def lost(self) -> list[str]:
-        """Acknowledged writes that are not there. Raises ApiError."""
+        """Return the acknowledged writes that are missing from the cluster. Raises ApiError."""
         config_maps = self._client.list("configmaps", self._namespace)
         return sorted({*self.acknowledged} - {document["metadata"]["name"] for document in config_maps})
 

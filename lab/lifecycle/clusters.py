@@ -42,7 +42,7 @@ def _creating_provider(name: str) -> Provider | None:
 
 
 def names() -> dict[str, str]:
-    """Every cluster that is known here, with its provider; "" where it was made by hand."""
+    """Return the provider of each known cluster, or "" for a cluster that no provider created."""
     provider_names = dict.fromkeys(configuration.read(configuration.default_path())["clusters"], "")
     for provider in providers().values():
         provider_names |= dict.fromkeys(provider.names(), provider.name)
@@ -50,7 +50,7 @@ def names() -> dict[str, str]:
 
 
 def provider_of(name: str) -> Provider:
-    """The provider that made a cluster. Raises LabError: none did, or there is no such cluster."""
+    """Return the provider that created a cluster. Raises LabError if the cluster is unknown or has no provider."""
     provider = _creating_provider(name)
     if provider is not None:
         return provider
@@ -65,10 +65,10 @@ def provider_of(name: str) -> Provider:
 
 
 def create(name: str, provider: str, control: int, nodes: int, progress: Progress) -> None:
-    """Make a cluster and make it the current one, of `steer` and of kubectl.
+    """Create a cluster, and make it the current cluster of `steer` and kubectl.
 
     Raises:
-        LabError: the name is taken or cannot be one, this machine lacks something, or it did not get ready.
+        LabError: the name is taken or invalid, a prerequisite is missing, or the cluster did not become ready.
         ConfigError: the kubeconfig cannot be read or written.
     """
     check_name(name)
@@ -79,7 +79,7 @@ def create(name: str, provider: str, control: int, nodes: int, progress: Progres
             f"the cluster {name} already exists: choose another name, or run `steer cluster delete {name}` first"
         )
     path = kubeconfig.default_path()
-    kubeconfig.read(path)  # better to find its errors before there is a cluster
+    kubeconfig.read(path)  # report an invalid kubeconfig before creating the cluster
     progress(f"creating cluster {name} with provider {provider}")
     providers()[provider].create(name, control, nodes, progress)
     created = configuration.load(cluster=name)

@@ -179,7 +179,7 @@ class VagrantProvider:
                 stderr=subprocess.STDOUT,
                 text=True,
                 errors="replace",
-                start_new_session=True,  # a terminal's interrupt reaches it once, from here
+                start_new_session=True,  # so that Vagrant gets Ctrl-C only once, forwarded by this process
             ) as process,
         ):
             assert process.stdout is not None
@@ -205,7 +205,7 @@ class VagrantProvider:
         return {key: value for key, value in os.environ.items() if key not in own}
 
     def _run(self, name: str, work: Callable[[Vagrant], Any]) -> Any:
-        """Let Vagrant work in the cluster's environment. Raises LabError."""
+        """Run a Vagrant command in the cluster's environment. Raises LabError."""
         import vagrant  # noqa: PLC0415 - the import prints a warning if Vagrant is not installed
 
         into_log = vagrant.make_file_cm(str(self._log(name)))

@@ -67,7 +67,7 @@ def programs(topology: Topology, invoker: Invoker) -> dict[str, list[str]]:
 
 
 def _path_of(program: str) -> str:
-    """The processes get the user's PATH, which must not decide what runs as root."""
+    """Resolve a program on this process's PATH. The uplink gets the user's PATH, which must not select root's programs."""
     return shutil.which(program) or program
 
 

@@ -35,7 +35,7 @@ _UNSUPPORTED: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """What a kubeconfig adds to certificates.
+    """A kubeconfig's authentication settings, apart from its certificates.
 
     Attributes:
         user: the user's entry, with absolute paths.
@@ -141,7 +141,7 @@ def _tokens(user: Document) -> TokenSource | None:
 
 @cache
 def _plugin(arguments: str) -> ExecPlugin:
-    """One instance for each configuration, so that a process logs in once however often it reads the kubeconfig."""
+    """Return the cached plug-in for a configuration, so that rereading the kubeconfig causes no new login."""
     return ExecPlugin(*json.loads(arguments))
 
 

@@ -113,7 +113,10 @@ def _allowed_calls() -> Iterator[Rule]:
 
 
 def _readable_paths() -> list[Path]:
-    """Not all of `sys.path`: an editable installation adds a whole checkout, where a user may keep keys."""
+    """Return the paths that a policy may read.
+
+    This is only a part of `sys.path`, because an editable installation adds a whole checkout, which may contain keys.
+    """
     prefixes = (sys.prefix, sys.base_prefix)
     modules = [path for path in map(Path, sys.path) if any(map(path.is_relative_to, prefixes))]
     specs = map(find_spec, ("steersman", "steersman_common", "steersman_cli"))  # see `steersman._moved`

@@ -185,7 +185,7 @@ def _of_service_account(host: str, port: str) -> ClusterConfig:
 
 
 def _of_kubeconfig(documents: dict[Path, Any], context_name: str) -> ClusterConfig:
-    """GRPC calls go to the kubeconfig's server, because the REST port serves them too."""
+    """Convert a kubeconfig context. Its server is also the gRPC address, because the REST port serves gRPC too."""
     files = os.pathsep.join(map(str, documents))
     try:
         context = _contexts.select(documents, context_name)

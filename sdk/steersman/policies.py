@@ -76,7 +76,7 @@ class Function:
         }
 
 
-FUNCTIONS: dict[str, tuple[Function, Callable[..., Any]]] = {}  # of the file that is being read
+FUNCTIONS: dict[str, tuple[Function, Callable[..., Any]]] = {}  # the functions of the policy file that is being loaded
 
 
 def _add(role: str, function: F, resources: Sequence[str] = (), operations: Sequence[str] = ()) -> F:

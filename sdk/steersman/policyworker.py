@@ -127,7 +127,10 @@ def _confine(source: str, memory: int) -> None:
 
 
 def _leave_root() -> None:
-    """A second line of defence. Root in a container may lack the capabilities for it, and the sandbox holds anyway."""
+    """Try to drop root and leave the host's network, as a second line of defence.
+
+    Failures are ignored: root in a container may lack the capabilities, and the sandbox still applies.
+    """
     if sys.platform != "linux" or os.geteuid() != 0:
         return
     libc = ctypes.CDLL(None)

@@ -60,7 +60,7 @@ async def simulate(client: AsyncClient) -> AsyncIterator[Simulation]:
 
 
 class SimulatedTransport:
-    """`steersman.transport.Transport` to a copy, over the stream that keeps it alive."""
+    """A `Transport` to a simulated cluster. The simulation runs as long as the stream is open."""
 
     def __init__(self, stream: Duplex) -> None:
         self._stream = stream

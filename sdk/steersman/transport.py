@@ -191,9 +191,9 @@ class GrpcTransport:
     ) -> GrpcTransport:
         """Create a transport from a cluster's configuration. `metadata` is sent with every call.
 
-        `limit_s` bounds the time-out of every unary call, and `patience_s` how long one is tried again while there is
-        no connection: programs wait for a cluster to come back, people want an error. Every member is tried once
-        even if that takes longer than `patience_s`.
+        `limit_s` caps the timeout of every unary call. `patience_s` limits how long a call is retried without a
+        connection, so that interactive commands can fail quickly. Every member is tried at least once, even if that
+        takes longer than `patience_s`.
 
         Raises:
             ConfigError: a certificate file cannot be read, or the client certificate has expired.

@@ -1,4 +1,4 @@
-"""`./check`: everything, some parts of it, some tests, or what a change can break."""
+"""The `./check` command: runs all checks, selected parts or tests, or the tests that a change can break."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ How to write tests that keep this quick: docs/internals/testing.md."""
 
 
 def main() -> None:
-    """Do what the command line asks for."""
+    """Parse the command line, install missing dependencies, and run the selected checks."""
     os.chdir(ROOT)
     parser = argparse.ArgumentParser(
         prog="./check",
@@ -38,65 +38,65 @@ def main() -> None:
     )
     options = parser.parse_args()
     try:
-        wanted = chosen(options.what)
+        selection = chosen(options.what)
         if options.changed:
-            wanted = narrowed(wanted, changed.affected(changed.files()))
+            selection = narrowed(selection, changed.affected(changed.files()))
     except (ValueError, changed.NoBaseError) as error:
         parser.error(str(error))
 
-    machine = [name for name in wanted if name != LINT and PARTS[name].machine]
-    if machine and os.geteuid() != 0:
-        others = " ".join(name for name in wanted if name not in machine)
-        also = f"; without root: ./check {'--changed ' * options.changed}{others}" if others else ""
+    root_parts = [name for name in selection if name != LINT and PARTS[name].machine]
+    if root_parts and os.geteuid() != 0:
+        others = " ".join(name for name in selection if name not in root_parts)
+        hint = f"; without root: ./check {'--changed ' * options.changed}{others}" if others else ""
         parser.error(
-            f"{', '.join(machine)}: these tests make network namespaces and containers: run them as root{also}"
+            f"{', '.join(root_parts)}: these tests make network namespaces and containers: run them as root{hint}"
         )
     began = time.monotonic()
-    if subprocess.run(["scripts/setup", "--dev" if machine else "--python"], check=False).returncode:
+    if subprocess.run(["scripts/setup", "--dev" if root_parts else "--python"], check=False).returncode:
         sys.exit("check: the set-up failed, so nothing was checked. Fix the error above and run ./check again.")
     print(f"\033[1m==>\033[0m installed after {time.monotonic() - began:.0f} s", flush=True)
-    # What was just installed is for the environment's own Python.
+    # Continue with the virtual environment's Python, which has the installed packages.
     python = ".venv/bin/python"
-    words = [f"{name}={target}" for name, targets in wanted.items() for target in targets or ("",)]
+    words = [f"{name}={target}" for name, targets in selection.items() for target in targets or ("",)]
     os.execv(python, [python, "-m", "tests.check.plan", *words])
 
 
 def chosen(words: list[str]) -> dict[str, list[str]]:
-    """Part -> what of it to run; nothing named is everything.
+    """Return the targets to run, by part. Without arguments, all parts are selected.
 
     Raises:
-        ValueError: a word is neither a part nor a path of tests.
+        ValueError: an argument is neither a part nor a path of tests.
     """
-    found: dict[str, list[str]] = defaultdict(list)
+    targets: dict[str, list[str]] = defaultdict(list)
     for word in words or NAMES:
         if word in NAMES:
-            found[word] += PARTS[word].targets if word in PARTS else ()
+            targets[word] += PARTS[word].targets if word in PARTS else ()
             continue
         path = Path(word.split("::")[0])
         if not path.exists():
             raise ValueError(f"{word!r} is neither a part ({', '.join(NAMES)}) nor a path of tests")
-        inside = path.resolve().relative_to(ROOT).parts if path.resolve().is_relative_to(ROOT) else ()
-        if inside == ("tests",):
+        segments = path.resolve().relative_to(ROOT).parts if path.resolve().is_relative_to(ROOT) else ()
+        if segments == ("tests",):
             for name, part in PARTS.items():
-                found[name] += part.targets
-        elif len(inside) > 1 and inside[0] == "tests" and inside[1] in PARTS:
-            found[inside[1]].append(word)
+                targets[name] += part.targets
+        elif len(segments) > 1 and segments[0] == "tests" and segments[1] in PARTS:
+            targets[segments[1]].append(word)
         else:
             raise ValueError(f"{word} holds no tests: what changed files can break runs with --changed")
-    return {name: found[name] for name in NAMES if name in found}
+    return {name: targets[name] for name in NAMES if name in targets}
 
 
-def narrowed(wanted: dict[str, list[str]], tests: list[str]) -> dict[str, list[str]]:
-    """Of these parts, what is in these test files; lint is whole, and quick."""
-    kept = {LINT: wanted[LINT]} if LINT in wanted else {}
-    for name, targets in wanted.items():
+def narrowed(selection: dict[str, list[str]], tests: list[str]) -> dict[str, list[str]]:
+    """Restrict a selection to these test files. Lint is quick, so it is never restricted."""
+    remaining = {LINT: selection[LINT]} if LINT in selection else {}
+    for name, targets in selection.items():
         if name != LINT:
-            found = [
+            matching = [
                 test for test in tests if any(Path(test).is_relative_to(target.split("::")[0]) for target in targets)
             ]
-            if found:
-                kept[name] = found
-    return kept
+            if matching:
+                remaining[name] = matching
+    return remaining
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Which tests a change can break, found by imports."""
+"""Finds the tests that a change can break, by following imports."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 
 from tests.check.parts import ROOT
 
-# Between quotes, these words usually mean something else.
+# In a string literal, these words usually do not refer to the directory.
 PACKAGES = {"cli", "common", "control", "node", "net", "lab", "installer", "sdk", "tests"}
 EVERYTHING = (
     "pyproject.toml",
@@ -27,17 +27,17 @@ EVERYTHING = (
 
 
 class NoBaseError(Exception):
-    """There is nothing to compare with."""
+    """The repository has no main branch to compare with."""
 
 
 def files(root: Path = ROOT) -> list[str]:
-    """What has changed since the branch left main, and what is not committed."""
+    """Return the files that have changed since the branch left main, including uncommitted and untracked files."""
 
     def git(*words: str) -> list[str]:
-        done = subprocess.run(["git", "-C", root, *words], capture_output=True, text=True, check=False)
-        return done.stdout.splitlines() if done.returncode == 0 else []
+        result = subprocess.run(["git", "-C", root, *words], capture_output=True, text=True, check=False)
+        return result.stdout.splitlines() if result.returncode == 0 else []
 
-    base = next((found[0] for name in ("main", "origin/main") if (found := git("merge-base", "HEAD", name))), "")
+    base = next((commits[0] for name in ("main", "origin/main") if (commits := git("merge-base", "HEAD", name))), "")
     if not base:
         raise NoBaseError("there is no branch main or origin/main to compare with")
     return sorted({*git("diff", "--name-only", base), *git("ls-files", "--others", "--exclude-standard")})
@@ -47,58 +47,59 @@ def affected(changed: Iterable[str], root: Path = ROOT) -> list[str]:
     """The test files that a change of these files can break."""
     changed = set(changed)
     sources = _sources(root)
-    found = {path for path in sources if path.startswith("tests/") and PurePosixPath(path).match("test_*.py")}
+    test_files = {path for path in sources if path.startswith("tests/") and PurePosixPath(path).match("test_*.py")}
     if changed & set(EVERYTHING):
-        return sorted(found)
+        return sorted(test_files)
     users = defaultdict(set)
-    python = sources.keys() | {file for file in changed if file.endswith(".py")}  # also what is no more
+    python = sources.keys() | {file for file in changed if file.endswith(".py")}  # includes deleted files
     for path, (modules, words) in sources.items():
         for used in _files(modules | {word for word in words if "." in word}, python):
             users[used].add(path)
-        for folder in PurePosixPath(path).parents:
-            users[str(folder / "conftest.py")].add(path)
+        for directory in PurePosixPath(path).parents:
+            users[str(directory / "conftest.py")].add(path)
         for file in changed - python:
-            if _speaks_of(file, path, modules, words):
+            if _uses_file(file, path, modules, words):
                 users[file].add(path)
     reached, todo = set(changed), list(changed)
     while todo:
         new = users[todo.pop()] - reached
         reached |= new
         todo += new
-    return sorted(found & reached)
+    return sorted(test_files & reached)
 
 
-def _speaks_of(file: str, path: str, modules: set[str], words: set[str]) -> bool:
-    """Whether a Python file uses another file: that one lies beside it or below, or it names that one or the top folder
-    that it is in.
+def _uses_file(file: str, path: str, modules: set[str], words: set[str]) -> bool:
+    """Return whether the Python file `path` appears to use `file`, which is not a Python file.
+
+    A .proto file is used by importing its stubs. Any other file counts if it is in or below the Python file's directory
+    (except for top-level directories), or if a string literal has its name, its suffix pattern or its top-level
+    directory.
     """
-    where = PurePosixPath(file)
-    if where.suffix == ".proto":
-        stubs = ".".join(where.with_suffix("").parts[1:])
+    file_path = PurePosixPath(file)
+    if file_path.suffix == ".proto":
+        stubs = ".".join(file_path.with_suffix("").parts[1:])
         return any(module.startswith(f"{stubs}_pb2") for module in modules)
-    return PurePosixPath(path).parent in where.parents[:-2] or bool(
-        {where.name, f"*{where.suffix}", where.parts[0]} - PACKAGES & words
+    return PurePosixPath(path).parent in file_path.parents[:-2] or bool(
+        {file_path.name, f"*{file_path.suffix}", file_path.parts[0]} - PACKAGES & words
     )
 
 
 def _files(names: set[str], python: Set[str]) -> set[str]:
-    """Where modules lie, each with the packages that it is in."""
-    found = set()
+    """Return the source files of these modules and of their parent packages."""
+    paths = set()
     for name in names:
         parts = name.split(".")
         for end in range(1, len(parts) + 1):
             stem = "/".join(parts[:end])
-            found |= {
+            paths |= {
                 f"{top}{stem}{tail}" for top in ("", "sdk/", "common/", "cli/") for tail in (".py", "/__init__.py")
             } & python
-    return found
+    return paths
 
 
 @cache
 def _sources(root: Path) -> dict[str, tuple[set[str], set[str]]]:
-    """Each Python file, with the modules that it imports and the words that it has between quotes: a module may be
-    started by its name.
-    """
+    """Return the imports and string literals of each Python file. A literal may name a module to run."""
     listed = subprocess.run(
         ["git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.py"],
         capture_output=True,

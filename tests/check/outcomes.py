@@ -1,4 +1,4 @@
-"""A plug-in of pytest that writes down what becomes of each test, while it happens, for `./check`, which reads it."""
+"""A pytest plug-in that writes each test's outcome to a file, which `./check` reads during the run."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
-OUTCOMES = "STEERSMAN_TEST_OUTCOMES"  # the file's path
+OUTCOMES = "STEERSMAN_TEST_OUTCOMES"  # the environment variable with the file's path
 
 
 class Outcomes:
-    """One JSON document a line."""
+    """Appends outcomes to a file as JSON lines."""
 
     def __init__(self, path: Path) -> None:
         self._file = path.open("a")
@@ -65,7 +65,7 @@ def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Generator[None, An
 
 
 def _is_leftover(failure: pytest.ExceptionInfo[BaseException]) -> bool:
-    """An error in a destructor or a thread, or in the teardown of a fixture whose parameter changes."""
+    """Return whether an error comes from a destructor, a thread, or the teardown of a parametrized fixture."""
     warnings = (pytest.PytestUnraisableExceptionWarning, pytest.PytestUnhandledThreadExceptionWarning)
     return BaseExceptionGroup("", [failure.value]).subgroup(warnings) is not None or any(
         entry.frame.code.raw.co_qualname == "FixtureDef.finish" for entry in failure.traceback
@@ -73,7 +73,7 @@ def _is_leftover(failure: pytest.ExceptionInfo[BaseException]) -> bool:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Only where the tests are counted: not in the workers, which tell the process that started them."""
+    """Register the plug-in in the main process only. The xdist workers send their reports to that process."""
     path = os.environ.get(OUTCOMES)
     if path and not hasattr(config, "workerinput"):
         config.pluginmanager.register(Outcomes(Path(path)))

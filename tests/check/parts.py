@@ -1,4 +1,4 @@
-"""What `./check` consists of, and what each part needs."""
+"""The parts of `./check`, with their requirements and pytest options."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """The tests of one folder.
+    """The tests of one directory.
 
     Attributes:
-    machine: they make network namespaces and containers, for which they need root and Debian's packages.
-    usual: what is run when nothing more is said, below `tests/NAME`.
-    options: for pytest.
-    spread: for pytest-xdist: how many processes run them side by side, and what stays together. Nothing: one process.
-    labs: they raise labs. All such parts are one run of pytest: each of its processes takes what is
-        next of all their tests, so that all end at the same time, however many tests a part gets.
+        machine: the tests create network namespaces and containers, so they need root and Debian's packages.
+        usual: the default target, relative to `tests/NAME`.
+        options: options for pytest.
+        spread: options for pytest-xdist. Without them, the tests run in one process.
+        labs: the tests start labs. All such parts share one pytest run with one queue, so that its workers finish at
+            about the same time.
     """
 
     name: str

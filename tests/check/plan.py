@@ -1,4 +1,4 @@
-"""What runs beside what, and what the whole came to."""
+"""Runs the parts of `./check` in stages, retries failed tests, and prints the summary."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.check.parts import LINT, PARTS
 from tests.check.runs import Run, pytest, together
 from tests.patience import GAUGE, RETRY
 
-FOLDER = Path("build") / "check"  # of logs
+FOLDER = Path("build") / "check"  # for the logs
 MAX_RETRIES = 3  # tests in one check; more failures than these have a common cause
 CLIENT = ("sdk/steersman", "common/steersman_common", "cli/steersman_cli")
 CHECKED = (
@@ -45,7 +45,7 @@ LINTERS = {
     ),
     "import contract": ("lint-imports", "--no-logo"),
 }
-# The parts of a stage run side by side. Labs have a stage of their own: they use CPU even while they wait for it.
+# The parts of a stage run in parallel. Labs have a separate stage, because even a waiting lab uses CPU time.
 STAGES = (("lint", "unit", "sim", "integration"), ("provisioning", "e2e", "kubectl"))
 
 
@@ -54,34 +54,34 @@ def say(text: str) -> None:
 
 
 def main(words: list[str]) -> int:
-    """Run the targets, `PART=TARGET` each; answer the exit code."""
-    wanted: dict[str, list[str]] = defaultdict(list)
+    """Run the targets, each given as `PART=TARGET`, and return the exit code."""
+    selection: dict[str, list[str]] = defaultdict(list)
     for word in words:
         name, _, target = word.partition("=")
-        wanted[name].append(target)
+        selection[name].append(target)
     began = time.monotonic()
     say(f"the noise gauge says {os.environ[GAUGE]} s; all output is in {FOLDER}/")
-    if any(PARTS[name].labs for name in wanted if name != LINT):
+    if any(PARTS[name].labs for name in selection if name != LINT):
         from tests.claims import clear_abandoned
 
         clear_abandoned()  # here, because a run cannot see the processes and network namespaces outside its own
     done: list[Run] = []
     for stage in STAGES:
-        runs = planned({name: wanted[name] for name in stage if name in wanted})
+        runs = planned({name: selection[name] for name in stage if name in selection})
         together(runs, began)
         done += runs
     return summarize(done, retry(done), time.monotonic() - began)
 
 
-def planned(wanted: dict[str, list[str]]) -> list[Run]:
-    """The runs of a stage: part -> its targets."""
-    runs = [Run(what, command, FOLDER) for what, command in LINTERS.items()] if LINT in wanted else []
-    alike: dict[str, list[str]] = defaultdict(list)
-    for name in wanted:
+def planned(selection: dict[str, list[str]]) -> list[Run]:
+    """Return the runs of a stage. `selection` has the targets of each part."""
+    runs = [Run(linter, command, FOLDER) for linter, command in LINTERS.items()] if LINT in selection else []
+    parts_by_run: dict[str, list[str]] = defaultdict(list)
+    for name in selection:
         if name != LINT:
-            alike["labs" if PARTS[name].labs else name].append(name)
-    for run, names in alike.items():
-        part, targets = PARTS[names[0]], [target for name in names for target in wanted[name]]
+            parts_by_run["labs" if PARTS[name].labs else name].append(name)
+    for run, names in parts_by_run.items():
+        part, targets = PARTS[names[0]], [target for name in names for target in selection[name]]
         command = pytest(*targets, *part.options, *part.spread)
         runs.append(Run(run, command, FOLDER, fenced=part.machine, options=part.options, may_retry=part.machine))
     return runs
@@ -121,8 +121,8 @@ def summarize(runs: list[Run], retries: list[Run], took_s: float) -> int:
             print(closing)
     for test in flaky:
         print(f"flaky: {test}")
-    for what in failed:
-        print(f"failed: {what}")
+    for description in failed:
+        print(f"failed: {description}")
     return 1 if failed else 0
 
 

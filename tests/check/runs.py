@@ -1,4 +1,4 @@
-"""Run pytest, several processes side by side, and report their progress and their failures."""
+"""Runs pytest and the linters in parallel processes, and reports their progress and failures."""
 
 from __future__ import annotations
 
@@ -20,12 +20,11 @@ FAREWELL_S = 30.0
 CLOSING = re.compile(r"^=+ .*(passed|failed|error|no tests ran|skipped|deselected).* =+$")
 # A run ends with the check, even when the check is killed.
 ENDS_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
-# What the tests started ends with them, however they end: they are alone in a process namespace, whose end is the end
-# of all in it. Bash is the process 1 that collects the dead. Mounts go with the mount namespace, and so do network
-# namespaces and their names.
+# The tests run in a PID namespace, so the kernel kills their remaining processes when they end. Bash is PID 1, and
+# reaps orphans. Their mounts and named network namespaces disappear with their mount namespace.
 FENCE = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c",
          'mount -t tmpfs -o X-mount.mkdir netns /run/netns || exit 70; "$@"; exit $?', "bash")  # fmt: skip
-# All other runs promise to work without root. Root gives up these capabilities for them, so that it notices when they do not.
+# All other runs must work without root. Dropping these capabilities reveals a test that depends on them.
 UNPRIVILEGED = "--bounding-set=-sys_admin,-net_admin,-chown,-mknod"
 
 
@@ -39,12 +38,12 @@ class Failure:
 
 @dataclass(slots=True, eq=False)
 class Run:
-    """One process: a command whose output goes into a file; if it is pytest, with what became of its tests.
+    """A process whose output goes to a log file. For pytest, this also holds the outcomes of the tests.
 
     Attributes:
-    fenced: as root, in namespaces of its own.
-    options: pytest's, which also a second run of some of its tests needs.
-    may_retry: its tests use real servers, so a busy machine can make one fail.
+        fenced: run as root, in new PID and mount namespaces.
+        options: the pytest options that a retry needs too.
+        may_retry: the tests use real servers, so they can fail on a busy machine.
     """
 
     name: str
@@ -92,7 +91,7 @@ class Run:
                     **os.environ,
                     **self.environment,
                     "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-                    "PYTHONDONTWRITEBYTECODE": "",  # what is compiled once starts quickly everywhere
+                    "PYTHONDONTWRITEBYTECODE": "",  # cached bytecode speeds up every later process
                     "COLUMNS": "150",
                     OUTCOMES: str(self._outcomes),
                 },
@@ -125,7 +124,7 @@ class Run:
                 self.failures.setdefault(test, Failure(log)).phases.add(phase)
 
     def progress(self) -> str:
-        """One phrase."""
+        """Return a short status, such as "unit 120/900, 1 failed"."""
         phrase = f"{self.name} {self.ended}/{self.total}" if self.total else self.name
         if self.failures:
             phrase += f", {len(self.failures)} failed"
@@ -135,7 +134,7 @@ class Run:
         return self.log.read_text(errors="replace")
 
     def closing(self) -> str:
-        """Pytest's last line, "" when there is none: it did not come to its end."""
+        """Return pytest's summary line, or "" if pytest did not finish."""
         return next((line for line in reversed(self.output().splitlines()) if CLOSING.match(line)), "")
 
     @property
@@ -145,7 +144,7 @@ class Run:
         return unfinished or self.code != (1 if self.failures else 0)
 
     def stop(self) -> None:
-        """End it and all that it started. After Ctrl-C it first gets time to clean up."""
+        """Give the process time to clean up after Ctrl-C, and then kill it."""
         if self._process is not None:
             try:
                 self._process.wait(FAREWELL_S)
@@ -167,28 +166,28 @@ def pytest(*arguments: str) -> tuple[str, ...]:
 
 
 def together(runs: Sequence[Run], began: float) -> None:
-    """Run them side by side, and print their progress, with the seconds since `began`, until the last has ended."""
+    """Start the runs in parallel, and wait for all of them. Progress lines show the seconds since `began`."""
     printed_at = time.monotonic()
-    going: list[Run] = []
+    running: list[Run] = []
     try:
         for run in runs:
             run.start()
-            going.append(run)
-        while going:
+            running.append(run)
+        while running:
             time.sleep(0.1)
-            for run in [run for run in going if not run.look()]:
-                going.remove(run)
+            for run in [run for run in running if not run.look()]:
+                running.remove(run)
                 report(run)
-            if going and time.monotonic() - printed_at > PROGRESS_EVERY_S:
+            if running and time.monotonic() - printed_at > PROGRESS_EVERY_S:
                 printed_at = time.monotonic()
-                print(f"    {printed_at - began:4.0f} s  {'; '.join(run.progress() for run in going)}", flush=True)
+                print(f"    {printed_at - began:4.0f} s  {'; '.join(run.progress() for run in running)}", flush=True)
     finally:
-        for run in going:
+        for run in running:
             run.stop()
 
 
 def report(run: Run) -> None:
-    """How a run ended: its last line, or all that it said when that tells why."""
+    """Print the summary line of a successful run, or the output that explains a failure."""
     output, closing = run.output().rstrip(), run.closing()
     if run.code == 0:
         print(closing or f"{run.name}: passed in {run.took_s:.0f} s", flush=True)

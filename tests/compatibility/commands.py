@@ -28,7 +28,7 @@ def _command(command: click.Command, path: str) -> Iterator[tuple[str, Any]]:
     arguments = 0
     for parameter in command.params:
         info = parameter.to_info_dict()
-        if info["param_type_name"] == "argument":  # a program gives it by its place; its name is ours
+        if info["param_type_name"] == "argument":  # positional, so its name is free to change
             arguments += 1
             yield f"{path} <{arguments}>", _parameter(info)
         else:
@@ -36,13 +36,13 @@ def _command(command: click.Command, path: str) -> Iterator[tuple[str, Any]]:
             yield from ((f"{path} {name}", facts) for name in (*info["opts"], *info["secondary_opts"]))
     if isinstance(command, click.Group):
         for name in (*command.list_commands(context), *getattr(command, "_aliases", ())):
-            found = command.get_command(context, name)
-            assert found is not None, f"{path} lists {name} and does not have it"
-            yield from _command(found, f"{path} {name}")
+            subcommand = command.get_command(context, name)
+            assert subcommand is not None, f"{path} lists {name} and does not have it"
+            yield from _command(subcommand, f"{path} {name}")
 
 
 def _parameter(info: dict[str, Any]) -> dict[str, Any]:
-    """What matters to who types it; what goes without saying is left out."""
+    """Return the properties of a parameter that affect users. Empty and false properties are omitted."""
     kind = info["type"]
     default = info["default"]
     facts = {
@@ -61,7 +61,7 @@ def _parameter(info: dict[str, Any]) -> dict[str, Any]:
 
 
 def broken(old: dict[str, Any], new: dict[str, Any]) -> str:
-    """Why a command line that was right is not any more, or means something else."""
+    """Return why a change invalidates an existing command line or alters its meaning, or ""."""
     if gone := set(old.get("choices", ())) - set(new.get("choices", old.get("choices", ()))):
         return f"it does not take {', '.join(sorted(gone))} any more"
     if new.get("required") and not old.get("required"):
@@ -78,7 +78,7 @@ def broken(old: dict[str, Any], new: dict[str, Any]) -> str:
 
 
 def unexpected(key: str, facts: dict[str, Any], recorded: dict[str, Any]) -> str:
-    """Why something new breaks command lines that were right."""
+    """Return why a new parameter breaks existing command lines, or ""."""
     command = key.rpartition(" ")[0]
     return (
         "it is required, and command lines of released versions lack it"

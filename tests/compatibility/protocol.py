@@ -24,10 +24,10 @@ TYPES = {
 
 def entries() -> dict[str, Any]:
     modules = [f"steersman.v1.{info.name}" for info in pkgutil.iter_modules(steersman.v1.__path__)]
-    found: dict[str, Any] = {}
+    interface: dict[str, Any] = {}
     for name in (*(name for name in modules if name.endswith("_pb2")), *BETWEEN_MEMBERS):
-        found.update(_file(import_module(name).DESCRIPTOR))
-    return found
+        interface.update(_file(import_module(name).DESCRIPTOR))
+    return interface
 
 
 def _file(file: FileDescriptor) -> Iterator[tuple[str, str]]:
@@ -56,5 +56,5 @@ def _message(message: Descriptor) -> Iterator[tuple[str, str]]:
 
 
 def broken(old: str, new: str) -> str:
-    """Any change: whoever was built with the old one reads something else."""
+    """Describe any change as a break, because programs built with the old definition would misread messages."""
     return "" if old == new else f"it was {old} and is {new}"

@@ -1,4 +1,4 @@
-"""REST: the paths there are, and the kinds with their verbs, as discovery answers them."""
+"""The REST API's paths, and the kinds and verbs that discovery lists."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ def entries() -> dict[str, Any]:
     discovery = Discovery(REGISTRY)
     targets = (f"{TARGETS_PATH}/{role}" for role in ROLES)
     paths = discovery.paths(CONFIGURATION_PATH, JWKS_PATH, STATE_PATH, ROOT, *targets)
-    found: dict[str, Any] = {path: {"is": "path"} for path in paths}
+    interface: dict[str, Any] = {path: {"is": "path"} for path in paths}
     for path in paths:
         document = json.loads(discovery.document(path, None, "") or "{}")
         for resource in document.get("resources", ()):
-            found[f"{path}/{resource['name']}"] = {
+            interface[f"{path}/{resource['name']}"] = {
                 "kind": resource["kind"],
                 "namespaced": resource["namespaced"],
                 "verbs": sorted(resource["verbs"]),
                 **({"short": resource["shortNames"]} if "shortNames" in resource else {}),
             }
-    return found
+    return interface
 
 
 def broken(old: dict[str, Any], new: dict[str, Any]) -> str:
-    """Why a request that was right is not any more."""
+    """Return why a change breaks existing requests, or ""."""
     for name, before in old.items():
         now = new.get(name)
         if isinstance(before, list):

@@ -1,7 +1,7 @@
-"""What people install by and set: the programs, the entry points that others fill, the settings of `lab.yaml` and of
-Ansible's inventory.
+"""The installed programs, the entry-point groups for plug-ins, and the settings of `lab.yaml` and Ansible.
 
-The keys of configuration files are held by `tests/unit/test_configuration_files.py`, which reads a sample of each.
+The keys of configuration files are checked by `tests/unit/test_configuration_files.py`, which reads a sample of each
+file.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ ROLES = ("steersman", "control", "node", "monitoring")
 
 
 def entries() -> dict[str, Any]:
-    found: dict[str, Any] = {}
+    interface: dict[str, Any] = {}
     for project in ("pyproject.toml", "sdk/pyproject.toml"):
         for script in tomllib.loads((ROOT / project).read_text())["project"]["scripts"]:
-            found[f"program {script}"] = "installed"
-    found.update((f"entry points {group}", "read") for group in _groups(steer))
+            interface[f"program {script}"] = "installed"
+    interface.update((f"entry points {group}", "read") for group in _groups(steer))
     vagrantfile = (ROOT / "Vagrantfile").read_text()
     for name, default in re.findall(r'^  "(\w+)" => ("[^"]*"|\d+|false|\{\}),', vagrantfile, re.MULTILINE):
-        found[f"lab.yaml {name}"] = yaml.safe_load(default)
+        interface[f"lab.yaml {name}"] = yaml.safe_load(default)
     for role in ROLES:
         defaults = yaml.safe_load((ROOT / "ansible" / "roles" / role / "defaults" / "main.yml").read_text())
-        found.update((f"inventory {name}", value) for name, value in defaults.items() if "{{" not in str(value))
-    return found
+        interface.update((f"inventory {name}", value) for name, value in defaults.items() if "{{" not in str(value))
+    return interface
 
 
 def _groups(group: click.Group) -> Iterator[str]:
-    """The entry-point groups that a command reads, and those below it."""
+    """Yield the entry-point groups from which a command and its subcommands load plug-ins."""
     context = click.Context(group)
     if isinstance(group, ExtensibleGroup):
         yield group.extensions
@@ -50,5 +50,5 @@ def _groups(group: click.Group) -> Iterator[str]:
 
 
 def broken(old: Any, new: Any) -> str:
-    """Why an installation that was right is not any more."""
+    """Return why a change breaks existing installations, or ""."""
     return "" if old == new else f"its default was {old!r} and is {new!r}"

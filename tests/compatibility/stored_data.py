@@ -1,4 +1,4 @@
-"""What a version of each format stored, as `scripts/record-stored-data` packed it."""
+"""Sample data in each version of the storage formats, recorded by `scripts/record-stored-data`."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ def _by_number(name: str) -> dict[int, Path]:
     return {int(path.name.removeprefix(name).split(".")[0]): path for path in FOLDER.glob(f"{name}*.tar.xz")}
 
 
-FORMATS = _by_number("format-")  # of a member's folder (control.raft.format) and of the agent's beside it
+FORMATS = _by_number("format-")  # the data directories of a member (control.raft.format) and an agent
 ETCD_FORMATS = _by_number("etcd-format-")  # control.store.etcd.layout
 
 
 def unpack(archive: Path, folder: Path) -> Path:
-    """A copy of a sample."""
+    """Extract a sample into `folder`, and return that directory."""
     with tarfile.open(archive) as packed:
         for file in packed:
             path, content = folder / file.name, packed.extractfile(file)

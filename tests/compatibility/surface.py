@@ -1,9 +1,12 @@
-"""What programs can use, as recorded in the files beside this one, and as it is now.
+"""Compares Steersman's public interfaces with their records in this directory.
 
-Each part is a module with `entries()`, what there is now; `broken(old, new)`, why an entry that changed breaks who uses
-it; and `REMEDY`, how to keep it working. Its record is the YAML file of the same name, one line for each entry.
+Each part is a module. Its record is the YAML file of the same name, with one line per entry. The module defines:
 
-    scripts/record-surface      adds what is new, and says what was lost
+- `entries()`, which returns the current interface.
+- `broken(old, new)`, which explains why a changed entry breaks its users.
+- `REMEDY`, the advice on how to stay compatible.
+
+`scripts/record-surface` records new entries, and reports incompatible changes.
 """
 
 from __future__ import annotations
@@ -26,18 +29,18 @@ LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # ten times as fast
 
 
 def recorded(name: str) -> Entries:
-    """A part's record."""
+    """Read a part's recorded entries."""
     path = FOLDER / f"{name}.yaml"
     return yaml.load(path.read_text(), LOADER) if path.exists() else {}
 
 
 def lost(part: ModuleType, before: Entries, now: Entries) -> dict[str, str]:
-    """What breaks who uses a released version: entry → why."""
-    found = {key: broken for key, old in before.items() if (broken := _broken(part, old, now.get(key)))}
+    """Return the entries whose changes break users of a released version, each with the reason."""
+    reasons = {key: broken for key, old in before.items() if (broken := _broken(part, old, now.get(key)))}
     if hasattr(part, "unexpected"):
         new = now.keys() - before.keys()
-        found.update((key, why) for key in sorted(new) if (why := part.unexpected(key, now[key], before)))
-    return found
+        reasons.update((key, why) for key in sorted(new) if (why := part.unexpected(key, now[key], before)))
+    return reasons
 
 
 def _broken(part: ModuleType, old: Any, new: Any) -> str:
@@ -45,13 +48,13 @@ def _broken(part: ModuleType, old: Any, new: Any) -> str:
 
 
 def grown(part: ModuleType, before: Entries, now: Entries) -> Entries:
-    """The record with what is new in it. What was lost stays as it was."""
-    kept = lost(part, before, now)
-    return before | {key: value for key, value in now.items() if key not in kept}
+    """Return the record with all compatible changes applied. Incompatible changes are not recorded."""
+    incompatible = lost(part, before, now)
+    return before | {key: value for key, value in now.items() if key not in incompatible}
 
 
 def written(entries: Entries) -> str:
-    """A record's text: sorted, a line for each entry, so that a change shows as what it is."""
+    """Format a record with one line per entry, sorted, so that its diffs are easy to read."""
     lines = (
         yaml.safe_dump({key: value}, default_flow_style=True, width=sys.maxsize, sort_keys=False)
         for key, value in sorted(entries.items())
@@ -60,7 +63,7 @@ def written(entries: Entries) -> str:
 
 
 def main() -> int:
-    """Record again; returns 1 when something was lost."""
+    """Update the records. Return 1 if there is an incompatible change."""
     problems = 0
     for name, part in PARTS.items():
         before, now = recorded(name), part.entries()

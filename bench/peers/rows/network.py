@@ -87,7 +87,7 @@ def _create_services(system: KubernetesApi, count: int, backend: str) -> None:
 
 
 def _services(system: KubernetesApi, size: Size) -> tuple[float, ...]:
-    """The Services stay, so this is the last row of a run."""
+    """Time creating many Services and connecting to them. They are not deleted, so this row must run last."""
     with deployed(system, 2):
         client = system.replicas()[0]
         client_name = (client / "root/etc/hostname").read_text().strip()

@@ -1,4 +1,4 @@
-"""What a row is, and how much work it does."""
+"""The definition of a benchmark row, and the sizes of its workload."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Row:
 
 
 def wait_for_replicas(system: System, count: int) -> None:
-    """Check the API's word against the host's processes."""
+    """Wait until `count` replicas run, according to the host's processes instead of the API."""
     system.host.wait_for(lambda: len(system.replicas()) == count, f"{count} replicas run")
 
 

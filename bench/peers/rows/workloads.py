@@ -41,7 +41,7 @@ def _update(system: System, size: Size) -> tuple[float, ...]:
 
 
 def _pull(system: System, _size: Size) -> tuple[float, ...]:
-    """Measured once, because the node keeps the image."""
+    """Time the start of a replica with a large image. This runs only once, because the node caches the image."""
     return (_start_and_delete_s(system, 1, images.LARGE)[0],)
 
 

@@ -1,4 +1,4 @@
-"""What the rows ask of a system. Each does the work in the way that its own users would."""
+"""The interface of a benchmarked system. Each implementation uses the tools that the system's own users would."""
 
 from __future__ import annotations
 

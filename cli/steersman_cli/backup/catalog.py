@@ -1,4 +1,4 @@
-"""What a backup consists of, and finding, verifying and pruning backups.
+"""Defines the format of backups, and lists, verifies and prunes them.
 
 A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one tar archive:
 
@@ -54,7 +54,7 @@ class DamagedError(BackupError):
 
 
 class Part(msgspec.Struct, frozen=True, rename="camel"):
-    """One archive in the repository. `added`: the bytes of it that the repository did not have yet."""
+    """One archive in the repository. `added` is the number of its bytes that were new to the repository."""
 
     snapshot: str
     file: str
@@ -108,7 +108,7 @@ class Manifest(msgspec.Struct, rename="camel"):
 
 
 class Summary(msgspec.Struct, frozen=True):
-    """What the tags of a backup's last restic snapshot say about it."""
+    """A backup's summary, read from the tags of its last restic snapshot."""
 
     id: str
     cluster: str
@@ -352,10 +352,10 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
 def expired(
     restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, now: dt.datetime
 ) -> dict[str, list[str]]:
-    """The backups to delete, each with the IDs of its restic snapshots.
+    """Return the backups to delete, each with the IDs of its restic snapshots.
 
-    Of each cluster, the newest `keep` complete backups stay, and everything that is newer than the oldest of
-    them. So neither a series of failures nor a backup with a date in the future pushes out the good backups.
+    Each cluster keeps its newest `keep` complete backups, and all backups since the oldest of them. Failed backups and
+    backups dated in the future do not count towards `keep`, so they cannot displace good backups.
     """
     kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set()
     for backup in reversed(backups):
@@ -381,7 +381,7 @@ def expired(
 
 
 def _check_before_deleting(restic: Restic) -> None:
-    """If the repository has lost files, the old backups may be the only ones that can still be restored."""
+    """Raise BackupError if the repository is damaged, because then only the old backups may be restorable."""
     try:
         restic.run("check")
     except (LockedError, NoSpaceError):

@@ -63,7 +63,10 @@ class VolumeRestorer:
     async def _send(
         self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
     ) -> str:
-        """Put the saved data on a node. Returns its layout there. `is_own_copy`: data at that place is an earlier run's."""
+        """Send the saved data to a node, and return the volume's layout there.
+
+        `is_own_copy` means that any data at the destination was left by an earlier run of this restore.
+        """
         self._check_mode(saved, volume)
 
         async def archive() -> AsyncGenerator[bytes, None]:

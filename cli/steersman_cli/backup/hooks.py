@@ -59,7 +59,10 @@ def hook_of(pod: Pod, phase: str) -> Hook | None:
 
 
 async def _run(client: AsyncClient, hook: Hook) -> streams.Completed:
-    """A post-backup hook may release a lock, so it is retried while its node's agent restarts or a leader is elected."""
+    """Run a hook's command.
+
+    A post-backup hook may release a lock, so it is retried during an agent restart or a leader election.
+    """
     while True:
         try:
             return await streams.run(

@@ -265,7 +265,7 @@ def _anonymous_file() -> IO[bytes]:
 
 
 def _plain(line: str) -> str:
-    """Newer versions of restic print errors as JSON."""
+    """Extract the message from a line of restic's error output, which is JSON in newer versions."""
     with suppress(ValueError, KeyError, TypeError):
         line = " ".join(json.loads(line)["message"].split())
     return line.removeprefix("Fatal: ")

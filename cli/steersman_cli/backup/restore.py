@@ -53,7 +53,7 @@ class UnsavedError(BackupError):
 
 
 class Outcome(msgspec.Struct):
-    """What a restore did. `unchanged` already existed."""
+    """The result of a restore. `unchanged` lists the items that already existed."""
 
     backup: str
     restored: list[str] = []
@@ -110,7 +110,10 @@ class Restorer:
                 self._outcome.restored.append(f"image {name}")
 
     async def _source(self, volume: str, what: str) -> tuple[VolumeRestorer, SavedVolume] | None:
-        """Where a volume's data is. None if the backup was not meant to have it. Raises BackupError."""
+        """Find a volume's data in this backup or, if saving it failed, in an older backup.
+
+        Returns None if the backup did not try to save the volume. Raises BackupError.
+        """
         manifest = self._backup.manifest
         if saved := manifest.volume(volume):
             return self._volumes, saved
@@ -379,7 +382,7 @@ def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:
 
 
 def _names(names: Sequence[str], requested: str) -> str:
-    """Names for an error message. If there are too many, those that are most similar to the wanted name."""
+    """List names for an error message. A long list is cut to the names that are most similar to `requested`."""
     closest = sorted(difflib.get_close_matches(requested, names, MAX_NAMES, cutoff=0))
     more = f" and {len(names) - len(closest)} more" if len(names) > len(closest) else ""
     return (", ".join(closest) or "none") + more

@@ -187,7 +187,7 @@ def _check_directory(request: Request, path: Path, reporter: Reporter) -> None:
 def _back_up(
     request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter, result: pb.BackupJobResult
 ) -> None:
-    """Nothing is pruned unless the new backup is complete and has been read back."""
+    """Create and verify a backup. Prune old backups only if the new backup is complete and readable."""
     manifest = asyncio.run(_create(request, status.schedule, restic, reporter))
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]

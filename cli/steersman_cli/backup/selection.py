@@ -80,12 +80,15 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
 
 
 def _stands_alone(volume: Volume) -> bool:
-    """A shared volume cannot be frozen, and a new one may have no data. Neither may spoil the copy of other volumes."""
+    """Return whether a volume must be copied separately, so that it cannot spoil the copy of other volumes.
+
+    This applies to shared volumes, which cannot be frozen, and to new volumes, which may have no data.
+    """
     return not volume.node or local.LAYOUT not in volume.document["metadata"]["annotations"]
 
 
 def _add(groups: list[Group], new: Group) -> None:
-    """Add a group, merged with those that have a pod in common with it."""
+    """Add a group, and merge it with the groups that share a pod with it."""
     uids = {pod.uid for pod in new.pods}
     for other in [] if _stands_alone(new.volumes[0]) else list(groups):
         if (

@@ -31,7 +31,7 @@ class ObjectWriter:
         self._warn = warn
 
     async def current(self, saved: Document) -> Document | None:
-        """The object that has a saved object's name now."""
+        """Return the cluster's object with the same kind and name as a saved object, or None."""
         metadata = saved["metadata"]
         return await recovery.get_or_none(self._client, _type(saved), metadata["name"], metadata.get("namespace", ""))
 

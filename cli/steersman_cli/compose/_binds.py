@@ -70,7 +70,7 @@ def anonymous_claims(documents: Iterable[dict[str, Any]], service: str) -> set[s
 
 
 def emptied_paths(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    """Where the workload `old` has an emptyDir on disk, and `new` has a claim."""
+    """Return the mount paths at which the workload `old` has a disk-backed emptyDir and `new` has a claim."""
     pod = old["spec"]["template"]["spec"]
     on_disk = {volume["name"] for volume in pod.get("volumes", ()) if volume.get("emptyDir") == {}}
     paths = [mount["mountPath"] for mount in pod["containers"][0].get("volumeMounts", ()) if mount["name"] in on_disk]
@@ -78,9 +78,10 @@ def emptied_paths(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
 
 
 def unsaved_paths(old: dict[str, Any], new: dict[str, Any], shared: Iterable[dict[str, Any]]) -> list[str]:
-    """Where the running containers of an earlier version's Deployment hold data that `new` would start without.
+    """Return the paths whose data would be lost by replacing the Deployment `old` with `new`.
 
-    `shared`: the project's new objects, which include its claims.
+    Earlier versions kept this data in the container instead of a claim. `shared` has the project's new objects,
+    including its claims.
     """
     if DATA_IN_CLAIMS in old["metadata"].get("annotations", {}) or not old["spec"].get("replicas"):
         return []

@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterable, Mapping
 
 
 def companions(own: Collection[str], of_services: Iterable[Collection[str]], nodes: Mapping[str, str]) -> list[str]:
-    """The other claims that must be on the node of a service's claims.
+    """Return the other claims that must be on the same node as a service's `own` claims.
 
-    There are none if these are already on different nodes, because the service must still start. `nodes` maps claims
-    to their nodes.
+    The result is empty if the claims are already on different nodes, because the service must still start. `nodes` maps
+    claims to their nodes.
     """
     group, others = set(own), [set(claims) for claims in of_services]
     while connected := [claims for claims in others if claims & group and not claims <= group]:

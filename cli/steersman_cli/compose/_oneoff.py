@@ -29,7 +29,7 @@ def with_overrides(project: Project, name: str, keys: Document) -> Project:
 
 
 def pod_of(conversion: Conversion, service: str, *, name: str, stdin: bool) -> Document:
-    """The pod. It has anonymous volumes of its own, and runs beside the service's containers."""
+    """Build a one-off pod. It gets empty anonymous volumes, and can run while the service's containers run."""
     workload = conversion.services[service][-1]
     template = copy.deepcopy(workload["spec"]["template"])
     metadata, spec = template["metadata"], template["spec"]

@@ -20,7 +20,7 @@ MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that 
 MANAGER_NAME: Final = "steer-compose"
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))
 VOLUMES: Final = "persistentvolumeclaims"
-REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: how many `start` starts
+REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: the replicas to restore
 
 
 class Remover:

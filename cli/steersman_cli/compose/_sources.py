@@ -12,7 +12,7 @@ from steersman import goyaml
 from steersman.texts import decoded, read_text
 from steersman_cli.compose import _limits
 
-_MERGE_TAG: Final = re.compile(r"!(reset|override)\b")  # Compose's own, which manifests do not have
+_MERGE_TAG: Final = re.compile(r"!(reset|override)\b")  # YAML tags that only Compose files have
 _COMMENT: Final = re.compile(rb"(?m)(^|\s)#.*$")
 
 

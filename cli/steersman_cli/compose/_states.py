@@ -67,7 +67,7 @@ class Container:
 
     @property
     def exit_code(self) -> int | None:
-        """How the last instance ended."""
+        """The code of the container's most recent exit, or None if it has never exited."""
         ended = self.status.state.terminated or self.status.last_state.terminated
         return ended.exit_code if ended is not None else None
 
@@ -170,7 +170,7 @@ class Service:
 
 
 def config_hash(workload: Document) -> str | None:
-    """None for a workload that an earlier version created."""
+    """Return the hash of a workload's configuration, or None if an earlier version created the workload."""
     return (workload["spec"]["template"]["metadata"].get("annotations") or {}).get(CONFIG_HASH)
 
 

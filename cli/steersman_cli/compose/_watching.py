@@ -34,7 +34,7 @@ class Rule:
         self.files = dict(self._scan())
 
     def target(self, file: Path) -> str:
-        """Where a file is in the container."""
+        """Return a local file's path in the container."""
         return str(PurePosixPath(self.entry["target"], *file.relative_to(self.path).parts))
 
     def changes(self) -> tuple[list[Path], list[Path]]:

@@ -34,7 +34,7 @@ SERVICE: Final = "compose.steersman.io/service"
 IMAGE_DIGEST_ANNOTATION: Final = "compose.steersman.io/image"  # on a pod: its image's digest in the cluster's registry
 CONFIG_HASH: Final = "compose.steersman.io/config-hash"  # annotation of a pod: its template, configs and secrets
 _UNLIMITED: Final = 2**31 - 1  # as a Job's backoffLimit
-STOP_GRACE_S: Final = 10  # Docker's
+STOP_GRACE_S: Final = 10  # Docker's default
 JOB_RESTART_POLICIES: Final = ("no", "on-failure")
 
 # The service keys that are converted, or that make no difference in a cluster.
@@ -304,7 +304,7 @@ def _pod(project: Project, name: str, storage: PodStorage, notes: Notes, *, loca
 
 
 def _config_hash(template: Document, objects: Iterable[Document]) -> str:
-    """Changes with the template and with the files that it mounts, because a running pod would not see new files."""
+    """Hash a pod template and its mounted ConfigMaps and Secrets, whose changes a running pod would not see."""
     names = set()
     for volume in template["spec"].get("volumes", ()):
         names.add(("ConfigMap", volume.get("configMap", {}).get("name")))

@@ -82,7 +82,7 @@ def published_name(name: str) -> str:
 
 
 def _assigned_port(service: str, number: int) -> int:
-    """The host port for an entry that names none. It looks random, as Docker's does, but every `up` gives the same."""
+    """Choose a host port for an entry without one. The port looks random, as in Docker, but is the same at every `up`."""
     start = int.from_bytes(hashlib.sha256(service.encode()).digest()[:4])
     return _ASSIGNED_PORTS[(start + number) % len(_ASSIGNED_PORTS)]
 
@@ -181,7 +181,7 @@ def policies(project: Document, labelled: Labelled) -> list[Document]:
 
 
 def published_ports_policy(name: str, service: Document, selector: Document, labelled: Labelled) -> Document | None:
-    """The policy that admits all traffic to published ports; None: it has none."""
+    """Return the NetworkPolicy that admits all traffic to a service's published ports, or None if it publishes none."""
     ports = [
         {"port": int(port["target"]), "protocol": port.get("protocol", "tcp").upper()}
         for port in service.get("ports") or ()

@@ -60,7 +60,7 @@ class ProjectRunner:
         self._namespace = namespace
         self._say = say
         self._remover = _removal.Remover(client, project, namespace, say)
-        self._delays: dict[str, str] = {}  # why each service that is waited for has not started
+        self._delays: dict[str, str] = {}  # for each awaited service, why it has not started
 
     async def up(
         self,

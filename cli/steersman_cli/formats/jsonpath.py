@@ -97,7 +97,7 @@ class Path:
 
 @dataclass(frozen=True, slots=True)
 class Loop:
-    """From `{range …}` to `{end}`."""
+    """A block from `{range …}` to `{end}`."""
 
     over: Path
     body: tuple[Part, ...]

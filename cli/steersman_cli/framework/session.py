@@ -31,7 +31,7 @@ class Session:
     config: Path | None = None
     timeout: float = 30.0
     acting: tuple[tuple[str, str], ...] = ()  # metadata for impersonation
-    explicit_namespace: bool = field(init=False)  # whether the command line names it
+    explicit_namespace: bool = field(init=False)  # whether the command line sets the namespace
     _kinds: list[pb.KindInfo] = field(default_factory=list)
 
     def __post_init__(self) -> None:
@@ -101,7 +101,7 @@ class Target:
 
     @property
     def resource(self) -> str:
-        """`deployments.apps`, `pods`."""
+        """The plural name with its API group, such as `deployments.apps` or `pods`."""
         return qualified(self.info.plural, self.info.api_version)
 
 
@@ -120,7 +120,7 @@ def qualified(name: str, api_version: str) -> str:
 
 
 def label_of(api_version: str, kind: str, name: str) -> str:
-    """`deployment.apps/web`, `pod/web-1`."""
+    """Format an object's name as kubectl does, such as `deployment.apps/web` or `pod/web-1`."""
     return f"{qualified(kind.lower(), api_version)}/{name}"
 
 

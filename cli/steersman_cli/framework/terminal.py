@@ -54,7 +54,7 @@ else:
 
 
 async def _send_input(duplex: Duplex) -> None:
-    """Pass standard input on until it ends."""
+    """Forward standard input until EOF."""
     await send_input(lambda: _read_input(FRAME_BYTES), duplex.send)
 
 

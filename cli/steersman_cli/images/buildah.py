@@ -153,7 +153,7 @@ class Buildah:
         return dict((inspected["OCIv1"].get("config") if "OCIv1" in inspected else inspected.get("Config")) or {})
 
     def remove(self, name: Reference) -> None:
-        """Remove a name from an image on this machine, and the image with its last name. Raises BuildError."""
+        """Untag a local image, and delete it if it has no other name. Raises BuildError."""
         self._run("rmi", str(name))
 
     def _credentials(self) -> list[str]:
@@ -229,7 +229,7 @@ def _inherited_limits() -> list[str]:
 
 
 def _rootless_advice(subuid: Path = Path("/etc/subuid")) -> str:
-    """What to do if this user has no subordinate IDs, without which RUN fails in a build without root."""
+    """Return advice if this user has no subordinate IDs, which RUN needs in a rootless build."""
     if sys.platform != "linux" or os.getuid() == 0:
         return ""
     user = getpass.getuser()

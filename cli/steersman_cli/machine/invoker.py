@@ -31,7 +31,7 @@ VARIABLES: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Invoker:
-    """A user, and the values of `VARIABLES` as they typed the command."""
+    """The user who ran the command, and the values of `VARIABLES` in that user's environment."""
 
     name: str
     uid: int
@@ -49,7 +49,7 @@ class Invoker:
 
     @contextmanager
     def permissions(self) -> Iterator[None]:
-        """Access files as this user, so that new files are theirs and links lead only where they may go."""
+        """Access files as this user, so that the user owns new files and cannot abuse root's access with a symlink."""
         if not self.used_sudo:
             yield
             return

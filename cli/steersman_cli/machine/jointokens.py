@@ -15,14 +15,14 @@ _FORMAT = re.compile(rf"{PREFIX}([0-9a-f]{{64}})-([a-z0-9]{{6}}\.[a-z0-9]{{16}})
 
 
 class JoinToken(NamedTuple):
-    """`ca_hash` is sha256:HEX, and `secret` is ID.SECRET, as `steer-node run` takes them."""
+    """A parsed join token. `ca_hash` is sha256:HEX and `secret` is ID.SECRET, as `steer-node run` expects."""
 
     ca_hash: str
     secret: str
 
     @classmethod
     def parse(cls, text: str) -> JoinToken:
-        """Raises ValueError, whose message does not contain the token."""
+        """Parse a token. Raises ValueError, whose message never contains the token."""
         match = _FORMAT.fullmatch(text.strip())
         if match is None:
             problem = "is invalid or incomplete" if text.strip() else "is missing"

@@ -49,7 +49,7 @@ def complete_path() -> None:
 
 
 def find(program: str, path: str | None = None) -> str | None:
-    """Where a program is: in `path`, or else on the PATH and among root's programs."""
+    """Find a program in `path`. By default, search the PATH and the sbin directories."""
     return shutil.which(program, path=path or ":".join([os.environ.get("PATH", os.defpath), *ROOTS_PATH]))
 
 

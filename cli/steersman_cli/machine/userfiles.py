@@ -14,7 +14,7 @@ from steersman_cli.machine.invoker import Invoker
 
 
 def steer_files(invoker: Invoker) -> list[Path]:
-    """Root's configuration, then the user's if it is another file."""
+    """Return the paths of root's and the user's `steer` configuration, without duplicates."""
     users_file = Path(invoker.environment.get("STEERSMAN_CONFIG") or invoker.home / ".steersman" / "config.yaml")
     return list(dict.fromkeys((configuration.default_path(), users_file)))
 
@@ -25,7 +25,7 @@ def kubectl_file(invoker: Invoker) -> Path:
 
 
 def _permissions_for(path: Path, invoker: Invoker) -> AbstractContextManager[None]:
-    """The invoker's permissions in their home and wherever they may create the file; else root's."""
+    """Use the invoker's permissions if the path is in their home or they may create it. Otherwise stay root."""
     if path.absolute().is_relative_to(invoker.home):
         return invoker.permissions()
     with invoker.permissions(), suppress(OSError):

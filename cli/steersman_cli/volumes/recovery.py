@@ -38,7 +38,7 @@ def matching(volumes: Iterable[Volume], name: str, namespace: str) -> list[Volum
 
 
 def suggestion(volumes: Iterable[Volume], name: str) -> str:
-    """A question that names the claims with this name in any namespace; "" if there are none."""
+    """Return a "Did you mean" hint for the claims with this name in any namespace, or ""."""
     claims = {volume.claim for volume in volumes if volume.claim.endswith(f"/{name.rpartition('/')[2]}")}
     return f"Did you mean {' or '.join(sorted(claims))}?" if claims else ""
 
@@ -128,7 +128,7 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
         document = await client.create(document)
     name, reference = document["metadata"]["name"], document["spec"].get("claimRef")
 
-    async def node_knows() -> bool:  # or the object would go before its data
+    async def node_knows() -> bool:  # without this wait, the object could be deleted before its data
         return (
             not volume.node or local.name_on_node(name) in (await client.get(Node, volume.node)).status.volumes_in_use
         )

@@ -6,7 +6,7 @@ from steersman_cli.volumes.listing import Listing, at_risk
 
 
 def trash_warnings(listing: Listing) -> list[str]:
-    """The trash does not prevent a node's removal, but is lost with it."""
+    """Return a warning for each trashed volume. These volumes do not block a node's removal, but are lost with it."""
     return [
         f"the trashed volume {volume.name} of the claim {volume.claim} cannot be restored once {volume.node} is removed"
         for volume in listing.trash
@@ -14,9 +14,9 @@ def trash_warnings(listing: Listing) -> list[str]:
 
 
 def refusal(node: str, listing: Listing, override: str) -> str:
-    """Why a node must not be removed; "" if it has no data.
+    """Return why a node must not be removed, or "" if it has no data.
 
-    `override` is the flag that deletes the data anyway. Without it, the text is the result of a check, not a refusal.
+    `override` is the flag that deletes the data anyway. If it is empty, the message describes what a removal would do.
     """
     volumes = at_risk(listing.volumes)
     if not volumes:

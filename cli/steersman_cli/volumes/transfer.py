@@ -30,7 +30,7 @@ class NoDataError(VolumeError):
 
 
 class Progress(Protocol):
-    """Where a long operation reports to. Its methods may be called from any thread."""
+    """Receives the progress of a long operation. Its methods may be called from any thread."""
 
     def begin(self, step: str, total_bytes: int | None = None) -> None: ...
     def advance(self, count: int) -> None: ...
@@ -45,7 +45,7 @@ class _Call:
         self._node = node
 
     async def send(self, frame: pb.StreamFrame) -> bool:
-        """False: the call has ended, and `receive` raises the reason."""
+        """Send a frame. Return False if the call has ended, in which case `receive` raises the reason."""
         with suppress(ApiError, asyncio.InvalidStateError):
             await self.stream.send(frame)
             return True

@@ -47,7 +47,10 @@ async def without_kind(client: AsyncClient, trash: Sequence[Volume], name: str, 
 
 
 def select(volumes: Sequence[Volume], name: str, namespace: str) -> Volume:
-    """The only match. The newest of several is no safe guess: it may be an empty replacement. Raises VolumeError."""
+    """Return the trashed volume that a name refers to. Raises VolumeError unless exactly one matches.
+
+    Choosing the newest match would be unsafe, because it may be an empty replacement.
+    """
     matches = matching(volumes, name, namespace)
     if not matches:
         claim = name if "/" in name else f"{namespace}/{name}"
@@ -112,7 +115,8 @@ async def restore(client: AsyncClient, volume: Volume, namespace: str, claim_nam
         await client.patch(TrashedVolume, volume.name, {"spec": {"namespace": target.name, "namespaceUID": target.uid}})
 
     async def bound() -> bool:
-        current = await _current(client, trashed, target.name)  # first: it stays until its claim is bound
+        # Read the TrashedVolume before the claim, because it is deleted once the claim is bound.
+        current = await _current(client, trashed, target.name)
         claim = await client.get(PersistentVolumeClaim, claim_name, target.name)
         if claim.status.phase != "Bound" and (problem := restore_problem(current, claim, target.uid)):
             raise VolumeError(f"the claim {key} stays Pending: {problem}")
@@ -171,7 +175,7 @@ async def erase(client: AsyncClient, volume: Volume) -> None:
 
 
 async def set_period(client: AsyncClient, period: str) -> None:
-    """Set the cluster's period. Raises ApiError, VolumeError."""
+    """Set how long the cluster keeps deleted volumes in the trash. Raises ApiError, VolumeError."""
     # The annotation has Go's syntax, which lacks days.
     in_hours = re.sub(
         r"^(\d+(?:\.\d+)?)d(?:(\d+)h)?", lambda days: f"{float(days[1]) * 24 + int(days[2] or 0):g}h", period

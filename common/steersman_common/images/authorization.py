@@ -31,7 +31,7 @@ _SCHEME = re.compile(r"(?:^|,)\s*(Basic|Bearer|Digest|Negotiate)(?=\s|,|$)", re.
 
 
 def parse_challenges(headers: Sequence[str]) -> list[tuple[str, dict[str, str]]]:
-    """What WWW-Authenticate headers ask for: schemes in lower case, with their parameters. One header may hold several."""
+    """Parse WWW-Authenticate headers into lower-case schemes and their parameters. A header may have several schemes."""
     challenges = []
     for header in headers:
         starts = [*_SCHEME.finditer(header)]

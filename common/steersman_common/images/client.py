@@ -85,10 +85,10 @@ class Client:
     # --- reading ---
 
     def resolve(self, repository: str, target: str) -> str | Manifest:
-        """The digest that a tag or digest stands for. This also proves that the credentials may read the image.
+        """Resolve a tag or digest to a digest. This also proves that the credentials may read the image.
 
-        It asks with HEAD, which Docker Hub does not count as a pull. If that tells too little, the manifest is fetched and
-        returned instead.
+        The request is a HEAD, which Docker Hub does not count as a pull. If it fails or gives no digest, the manifest
+        is fetched and returned instead.
         """
         with self.request("HEAD", repository, f"manifests/{target}", ACCEPT, accept=_is_final) as response:
             digest = target if is_digest(target) else response.headers.get("Docker-Content-Digest", "")
@@ -244,7 +244,7 @@ class Client:
             raise _paused(error, error.retry_after_s) from error
         retryable = error.retryable
         if error.unreachable:
-            # A registry that never answered gets no second long wait. One that did is worth waiting for.
+            # Wait for another timeout only if the registry has responded before.
             quick = not self._impatient and isinstance(error.__cause__, ConnectionError) and failures < 3
             retryable = self._answered or quick
         if not retryable or failures > self._retries:
@@ -268,7 +268,7 @@ def _is_final(status: int) -> bool:
 
 
 def _redirected(url: str, location: str) -> str:
-    """Where a Location header leads. An absolute one is taken as it is, because urljoin would normalise it."""
+    """Resolve a Location header. An absolute URL is returned unchanged, because urljoin would normalise it."""
     return location if location.startswith(("http://", "https://")) else urljoin(url, location)
 
 

@@ -30,7 +30,7 @@ _clock = SystemClock()
 
 
 def system_tls() -> ssl.SSLContext:
-    """TLS that trusts the system's CAs as they are now, or those of SSL_CERT_FILE and SSL_CERT_DIR."""
+    """Return a TLS context that trusts the system's current CAs, or the CAs in SSL_CERT_FILE and SSL_CERT_DIR."""
     context = ssl.create_default_context()
     # Python 3.13 turned this on. It rejects many company CAs that containerd and Docker accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

@@ -91,7 +91,7 @@ def _certificates(directory: Path) -> list[Path]:
 
 
 def _own_url(domain: str, *, secure: bool = False) -> str:
-    """As with Docker, a registry on this machine needs no TLS, unless certificates are configured for it."""
+    """Return a registry's own URL. As in Docker, a local registry uses plain HTTP unless it has certificates."""
     origin = Origin.of(f"https://{domain}")
     plain = is_loopback(origin.host) and not secure and not domain.endswith(":443")
     return f"{'http' if plain else 'https'}://{DOCKER_HUB if domain == DEFAULT_DOMAIN else domain}/v2"

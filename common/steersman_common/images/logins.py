@@ -41,12 +41,12 @@ class Credentials:
 
     @classmethod
     def of(cls, username: str, secret: str) -> Credentials:
-        """From a username and its password, or from `<token>` and an identity token."""
+        """Create credentials from a username and password, or from `<token>` and an identity token."""
         return cls(identity_token=secret) if username == TOKEN_USER else cls(username, secret)
 
     @classmethod
     def from_entry(cls, entry: Mapping[str, Any]) -> Credentials:
-        """From an entry of `auths` in a Docker configuration. Raises ValueError."""
+        """Parse an entry of `auths` in a Docker configuration. Raises ValueError."""
         username, password = entry.get("username") or "", entry.get("password") or ""
         if encoded := entry.get("auth"):
             username, _, password = base64.b64decode(encoded + "==").decode().partition(":")

@@ -88,7 +88,7 @@ class Manifest:
 
 
 def _media_type(data: bytes, content_type: str) -> str:
-    """The type by the document itself where possible: static file servers label everything text/plain."""
+    """Return a manifest's media type. The document takes precedence, because static file servers send text/plain."""
     try:
         document = json.loads(data)
     except ValueError:

@@ -49,7 +49,7 @@ class Reference:
 
     @property
     def target(self) -> str:
-        """What to ask the registry for: the digest if there is one."""
+        """The digest if there is one, and otherwise the tag."""
         return self.digest or self.tag
 
     @property

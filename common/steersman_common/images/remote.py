@@ -41,7 +41,7 @@ class RemoteImage:
         self._resolvers = clients if resolvers is None else resolvers
         self._failed: set[Client] = set()
         self._manifests: dict[str, Manifest] = {}
-        self._targets: dict[str, str] = {}  # by digest, what was resolved to it
+        self._targets: dict[str, str] = {}  # digest -> the tag or digest that resolved to it
 
     @classmethod
     def of(
@@ -53,7 +53,7 @@ class RemoteImage:
         impatient: bool = False,
         pauses: Pauses | None = None,
     ) -> RemoteImage:
-        """An image in the registry that its name says. `impatient`: give up quickly if the registry is out of reach."""
+        """Open the image that a reference names. With `impatient`, give up quickly if its registry is unreachable."""
         readable = hosts.endpoints(reference.domain, "pull")
         resolving = readable if reference.digest else hosts.endpoints(reference.domain, "resolve")
         endpoints = {endpoint.url: endpoint for endpoint in (*readable, *resolving)}

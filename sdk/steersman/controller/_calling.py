@@ -13,7 +13,7 @@ T = TypeVar("T")
 
 
 class _DaemonThreads(Executor):
-    """Unlike a thread pool, this does not keep a process alive that has lost its Lease."""
+    """Runs each call in a daemon thread. A thread pool would keep the process alive after it has lost its Lease."""
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         future: Future[Any] = Future()

@@ -54,5 +54,5 @@ class Settings:
 
     @property
     def lease_namespace(self) -> str:
-        """The same wherever the process runs, so that a copy on a laptop competes with the copies in pods."""
+        """The Lease's namespace. It is fixed, so that a process on a laptop competes with the replicas in pods."""
         return self.namespace or "kube-system"

@@ -1,4 +1,4 @@
-# Everything that would go wrong later is reported now, with the host's name and the remedy, while nothing is changed yet.
+# Preflight checks. Each problem is reported with its host and its fix, before anything is changed.
 - name: Check the inventory
   ansible.builtin.assert:
     that: common_problems | length == 0

@@ -1,4 +1,4 @@
-# Made here, once, and never overwritten: whoever has this folder is the cluster's administrator.
+# The secrets are created once on this machine, and never overwritten. Their directory gives full access to the cluster.
 - name: Create the cluster's CA
   ansible.builtin.command:
     cmd: "{{ steersman_tools }}/steer-control pki init --dir {{ steersman_secrets | quote }}/pki"

@@ -1,2 +1,2 @@
-control_flags: [] # further flags of steer-control run, as --log-level=DEBUG
-control_ready_s: 300 # how long a member may take to serve: an emulated machine imports for half a minute
+control_flags: [] # extra flags for steer-control run, such as --log-level=DEBUG
+control_ready_s: 300 # the time for a member to start; its imports take half a minute on an emulated machine

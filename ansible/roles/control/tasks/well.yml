@@ -1,4 +1,4 @@
-# Asked from this machine, as everybody's clients do. Members of the inventory that do not belong to the cluster yet do not count.
+# Checks the members' health from this machine, as a client. Members that have not joined yet are ignored.
 - name: Poll until every member is healthy
   ansible.builtin.command: "{{ steersman_steer }} --request-timeout 5 cluster members -o json"
   register: control_members

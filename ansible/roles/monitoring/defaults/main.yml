@@ -1,7 +1,7 @@
-# Addresses and networks that may ask Prometheus (port 9090) beside this host and the control hosts: whoever may sees all
+# Addresses and networks that may query Prometheus (port 9090), besides this host and the control hosts. They can read all
 # metrics.
 monitoring_clients: []
-# True replaces the certificate by which Prometheus is known; one that ends within a quarter is replaced anyway.
+# Set to true to replace Prometheus' client certificate. It is always replaced in its last three months.
 monitoring_new_certificate: false
 # The apt repository from which Grafana is installed if the host's own sources lack it. "" adds no repository.
 monitoring_grafana_repository: https://apt.grafana.com

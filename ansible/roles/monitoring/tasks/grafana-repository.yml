@@ -1,4 +1,4 @@
-# Distributions do not package Grafana. If its own repository cannot be used, nothing of it stays and the play goes on.
+# Distributions do not package Grafana. If Grafana's repository is unusable, it is removed again and the play continues.
 - name: Try Grafana's package repository
   block:
     - name: Create the directory for package keys

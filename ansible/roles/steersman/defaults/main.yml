@@ -1,5 +1,5 @@
-# What several roles and plays must agree on. Host variables that you set: steersman_address, the address that other hosts reach
-# this one at (never one behind NAT).
+# Settings that several roles and plays share. Set the host variable steersman_address to the address at which the other
+# hosts reach that host. It must not be behind NAT.
 steersman_cluster: lab
 
 # On the machine that Ansible runs on: the release to install (scripts/build-release), and the cluster's secrets: its CA, the
@@ -7,13 +7,13 @@ steersman_cluster: lab
 steersman_release: "{{ playbook_dir }}/../build/steersman-release.tar.gz"
 steersman_secrets: "{{ lookup('ansible.builtin.env', 'HOME') }}/.steersman/clusters/{{ steersman_cluster }}"
 steersman_ca: "{{ steersman_secrets }}/pki/ca.crt"
-# What a host remembers of the cluster it belongs to: two clusters of one name are still two.
+# The identity that each host records, to distinguish clusters with the same name.
 # After a CA rotation, the first line of ca.crt has the identity that the cluster began with.
 steersman_identity: >-
   {{ steersman_cluster }}
   {{ ((lookup('ansible.builtin.file', steersman_ca) | regex_search('(?<=^Cluster identity: )[0-9a-f]+'))
   or (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12]) if steersman_ca is file else '(new)' }}
-steersman_monitoring: "{{ playbook_dir }}/../monitoring" # what Prometheus and Grafana are to read
+steersman_monitoring: "{{ playbook_dir }}/../monitoring" # the configuration files for Prometheus and Grafana
 steersman_tools: "{{ playbook_dir }}/../.venv/bin"
 steersman_steer: "{{ steersman_tools }}/steer --config {{ steersman_secrets }}/config.yaml"
 
@@ -32,7 +32,8 @@ steersman_service_cidr: 10.96.0.0/16
 steersman_dns_ip: 10.96.0.10
 steersman_cluster_domain: cluster.local
 
-# What Services of type LoadBalancer get: free addresses of the nodes' network, as 192.0.2.200-192.0.2.220. None: they get none.
+# The address pool for LoadBalancer Services: free addresses in the nodes' network, such as 192.0.2.200-192.0.2.220.
+# For clusters without a pool, see docs/operating/network.md.
 steersman_load_balancer_addresses: ""
 
 # The cluster's security defaults: default or hardened (docs/operating/hardening.md).

@@ -1,2 +1,2 @@
-storage_export: /srv/steersman # on the host of the inventory's group "storage": what claims of the class `shared` hold lies here
-storage_mount_options: nfsvers=4.2,hard # of the nodes
+storage_export: /srv/steersman # the directory for `shared` volumes, on the host in the inventory's group "storage"
+storage_mount_options: nfsvers=4.2,hard # for the nodes' NFS mounts

@@ -1,4 +1,4 @@
-# The server: Debian's nfs-kernel-server exports one directory to the nodes, in which each claim gets its own.
+# The NFS server. Debian's nfs-kernel-server exports one directory to the nodes, with a subdirectory for each claim.
 - name: Export the directory to the nodes
   steersman_files:
     files:

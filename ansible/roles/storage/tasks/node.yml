@@ -1,4 +1,4 @@
-# A node: it mounts the directory where the agent looks for it.
+# Mounts the NFS export on a node, at the path that the agent expects.
 - name: Install the mount unit
   steersman_files:
     files:
@@ -12,7 +12,7 @@
     name: var-lib-steersman-shared.mount
     daemon_reload: true
     enabled: true
-    state: started # one that is in use stays as it is until the next boot
+    state: started # an active mount stays unchanged until the next boot
   when: not (ansible_check_mode and storage_mount is changed)
 
 - name: Create the StorageClass

@@ -74,7 +74,7 @@ class _ObjectAction(_Action, frozen=True, kw_only=True):
         return f"{self.api_version}/{self.kind}"
 
     async def read(self, client: AsyncClient) -> Document:
-        """The object, unless another one has taken its name since the page was loaded."""
+        """Read the object. Fail if it has been deleted and recreated since the page was loaded."""
         document: Document = await client.get(self.type, self.name, self.namespace)
         if document["metadata"].get("uid") != self.uid:
             raise click.ClickException(f"{self.kind} {self.name} was deleted and created again: reload the page")

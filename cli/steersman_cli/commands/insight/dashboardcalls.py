@@ -83,7 +83,10 @@ class DashboardCalls:
         }
 
     async def _perform(self, action: Action) -> Document:
-        """`revision` is for undo. An action that fails halfway has both an error and a revision."""
+        """Perform an action, and return its outcome with the `revision` that undo needs.
+
+        An action that fails halfway has both an error and a revision.
+        """
         async with self._session.connect() as client:
             outcome = await _attempt(action, client)
             assert isinstance(client.transport, CommandTransport)

@@ -294,7 +294,10 @@ async def _call(calls: DashboardCalls, head: RequestHead, reader: asyncio.Stream
 
 
 async def _refused_upgrade(head: bytes, from_member: asyncio.StreamReader) -> bytes:
-    """The member's response to a WebSocket that it did not accept. It keeps the connection open, but the proxy does not."""
+    """Read the member's refusal of a WebSocket upgrade, and return it with `Connection: close`.
+
+    The member keeps its connection open, but this proxy closes the browser's connection.
+    """
     status, *lines = head.removesuffix(b"\r\n\r\n").split(b"\r\n")
     headers = {name.lower(): value for name, _, value in (line.partition(b":") for line in lines)}
     body = await from_member.readexactly(int(headers.get(b"content-length", 0)))

@@ -212,7 +212,7 @@ def _pods(pods: list[Thing], namespace: str) -> str:
 
 
 def _nodes_text(preposition: str, pods: list[Thing]) -> str:
-    """`on node-1 (2), node-2`."""
+    """List the pods' nodes with their pod counts, such as `on node-1 (2), node-2`."""
     nodes: dict[str, int] = {}
     for pod in pods:
         if pod.node:

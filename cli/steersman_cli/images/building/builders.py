@@ -42,7 +42,7 @@ _VERSION_COMMANDS = {
 
 
 class Backend(Protocol):
-    """What Buildah and Docker have in common."""
+    """The interface that `Buildah` and `Docker` implement."""
 
     def build(
         self,
@@ -121,7 +121,7 @@ class Builder:
         options: Sequence[str],
         variables: Mapping[str, str] | None = None,
     ) -> None:
-        """Build an image on this machine. `variables` are those that its secrets may name. Raises BuildError."""
+        """Build an image on this machine. Its secrets can refer to `variables`. Raises BuildError."""
         request = Request(context, options)
         piped = request.values("--file") == ["-"]
         if not Path(context).is_dir() or not (piped or request.dockerfile):
@@ -214,7 +214,7 @@ def _index_entry(registry: ClusterRegistry, name: Reference, platform: Platform)
 
 
 def _emulator_advice(evaluator: Evaluator) -> str:
-    """What to do if a failed build runs programs of a CPU for which this machine has no emulator."""
+    """Return advice if a failed build needs a CPU emulator that this machine lacks."""
     if sys.platform != "linux" or any(Path("/proc/sys/fs/binfmt_misc").glob("qemu-*")):
         return ""
     with suppress(ValueError):

@@ -21,7 +21,7 @@ timeout_option = click.option(
 async def stop_services(
     invocation: Invocation, client: AsyncClient, names: Collection[str], timeout: int | None = None
 ) -> list[str]:
-    """Stop services, and warn about what Docker would have kept. Returns the services that exist."""
+    """Stop services, and warn that their logs and container files are deleted. Return the services that exist."""
     stopped = await invocation.remover(client).stop(names, invocation.project, timeout)
     if deleted := [
         name

@@ -17,7 +17,7 @@ UNPARSED = f"{__name__}.unparsed"  # the key in `Context.meta` of the arguments 
 
 
 class HelmCommand(click.Command):
-    """A command that Helm has too. `--wait`, `--dry-run` and `--server-side` take a value only after `=`, as there."""
+    """A command that Helm has too. As in Helm, `--wait`, `--dry-run` and `--server-side` need `=` before a value."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         words = [re.sub(r"^--(wait|dry-run)=", r"--\1-strategy=", word) for word in args]
