@@ -1,7 +1,7 @@
 """Content-addressed blobs, stored as files in the member's data directory.
 
     sha256/HEX       complete and verified blobs
-    arriving/ID      uploads in progress; removed when the member starts
+    arriving/ID      uploads in progress; removed when they are abandoned, and when the member starts
 
 A file is renamed into place, once its bytes are on the disk and have the expected digest. Nothing here runs
 long on the event loop: reading, writing and hashing happen in threads, a piece at a time.
@@ -24,6 +24,7 @@ from steersman.clock import Clock, Entropy
 CHUNK_BYTES: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond
 RESERVE: Final = 1 << 30  # bytes of the disk that stay free: the member's log is on it
 YOUNG_S: Final = 3600.0  # grace period for unreferenced blobs, which are uploaded before their tag
+ABANDONED_S: Final = 3600.0  # an upload that receives nothing for this long is discarded
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 
@@ -100,13 +101,19 @@ class Contents:
         """Start an upload of `expected` bytes (0 if unknown). Raises RegistryFullError."""
         await self._load_sizes()
         await self.check_room(expected)
-        arrival = Arrival(self, self._upload_dir / self._entropy.token(24))
+        arrival = Arrival(self, self._upload_dir / self._entropy.token(24), self._clock)
         self._uploads[arrival.id] = arrival
         return arrival
 
     def arriving(self, identity: str) -> Arrival | None:
         """An upload in progress, by its id."""
         return self._uploads.get(identity)
+
+    async def discard_abandoned(self) -> None:
+        """Discard the uploads of interrupted pushes. Each holds a file descriptor, and counts towards the limit."""
+        for arrival in list(self._uploads.values()):
+            if self._clock.monotonic() - arrival.active_at > ABANDONED_S:
+                await arrival.give_up()
 
     async def check_room(self, more: int) -> None:
         """Raise RegistryFullError unless there is space for `more` additional bytes."""
@@ -169,8 +176,10 @@ class Contents:
 class Arrival:
     """An upload in progress: `add` its pieces, then `finish`, or `give_up`."""
 
-    def __init__(self, contents: Contents, path: Path) -> None:
+    def __init__(self, contents: Contents, path: Path, clock: Clock) -> None:
         self._contents = contents
+        self._clock = clock
+        self.active_at = clock.monotonic()
         self.path = path
         self.id = path.name
         self.size = 0
@@ -179,7 +188,10 @@ class Arrival:
         self._space_checked_until = 0
 
     async def add(self, piece: bytes) -> None:
-        """Append a chunk. Raises RegistryFullError."""
+        """Append a chunk. Raises ContentError."""
+        if self._file.closed:
+            raise ContentError("the upload has ended or expired: start it again")
+        self.active_at = self._clock.monotonic()
         if self.size + len(piece) > self._space_checked_until:
             await self._contents.check_room(len(piece))
             self._space_checked_until = self.size + (64 << 20)
@@ -192,6 +204,7 @@ class Arrival:
 
     async def finish(self, digest: str = "") -> str:
         """Complete the upload and return its digest. Raises DigestError if that is not the expected one."""
+        self.active_at = self._clock.monotonic()
         actual_digest = f"sha256:{self._hash.hexdigest()}"
         if digest and actual_digest != digest:
             await self.give_up()

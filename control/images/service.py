@@ -236,6 +236,7 @@ class ImageRegistry:
     async def tidy(self) -> None:
         """One round of `keep`."""
         self.recent.expire()
+        await self.contents.discard_abandoned()
         if self._is_leader():
             with suppress(StoreError):  # the next round tries again
                 await self.names.remove([*set(self.names.list()) - set(self.images())], COLLECTOR)

@@ -5,7 +5,7 @@ import pytest
 
 from control.images import contents as module
 from control.images.contents import Contents, DigestError, RegistryFullError
-from steersman.clock import SystemClock, SystemEntropy
+from steersman.clock import ManualClock, SystemClock, SystemEntropy
 
 
 def digest_of(data):
@@ -61,3 +61,19 @@ async def test_only_old_contents_without_a_name_are_swept(tmp_path):
         os.utime(tmp_path / "sha256" / digest.removeprefix("sha256:"), (0, 0))
     assert await into.sweep({kept}) == 3
     assert [await into.size(digest) for digest in (kept, old, young)] == [4, None, 5]
+
+
+async def test_an_abandoned_upload_is_discarded_and_a_slow_one_is_kept(tmp_path):
+    clock = ManualClock()
+    store = Contents(tmp_path, 100, clock, SystemEntropy())
+    abandoned, slow = await store.arrival(), await store.arrival()
+    await abandoned.add(b"x" * 90)
+    for _ in range(2):
+        await slow.add(b"y")
+        clock.advance(3000)
+        await store.discard_abandoned()
+    assert await store.used() == 2
+    assert list((tmp_path / "arriving").iterdir()) == [slow.path]
+    assert await slow.finish() == digest_of(b"yy")
+    with pytest.raises(module.ContentError, match="start it again"):
+        await abandoned.add(b"x")
