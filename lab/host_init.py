@@ -15,6 +15,7 @@ from __future__ import annotations
 import ctypes
 import json
 import os
+import shutil
 import signal
 import socket
 import struct
@@ -35,6 +36,7 @@ ENVIRONMENT_FILE = "/etc/steersman/environment"
 OWN_FILES = "/run/lab"
 COVER_S = 2.0  # between checks that the host still sees its own files
 EXIT_MARK = "[host] "  # begins the line in a service's log that says how it ended
+MAX_LOG_BYTES = 64 << 20  # of a service; one older file is kept
 STEADY_S = 10.0  # a service that ran this long starts again with the first pause
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -202,6 +204,14 @@ class Service:
             os.close(log)
         self.started = _now()
 
+    def rotate_log(self) -> None:
+        """Copy a full log to NAME.1 and truncate it, because the service keeps the file open."""
+        path = self.description["log"]
+        with suppress(OSError):
+            if os.path.getsize(path) > MAX_LOG_BYTES:
+                shutil.copy(path, f"{path}.1")
+                os.truncate(path, 0)
+
     def ended(self, status: int) -> None:
         """Log the exit and schedule the restart."""
         lived = _now() - self.started
@@ -253,6 +263,8 @@ def supervise(services: list[Service], files: Iterable[str] = ()) -> None:
         for service in waiting:
             if service.due <= now:
                 service.start()
+        for service in services:
+            service.rotate_log()
         pauses = [service.due - now for service in services if not service.pid]
         with suppress(OSError):  # the file is being replaced just now
             cover(files)

@@ -3,7 +3,7 @@
 <data>/envoy/bootstrap.json    the bootstrap configuration, with the path of the agent's socket
 <data>/envoy/pid               its process ID
 <data>/envoy/access.log        a line for each request; when it is full it becomes access.log.1
-<data>/envoy/envoy.log         its own log
+<data>/envoy/envoy.log         its own log; when it is full it is copied to envoy.log.1 and truncated
 <data>/envoy/run/              the only directory that it may write to; `admin.sock` is a link into it
 """
 
@@ -13,6 +13,7 @@ import asyncio
 import json
 import logging
 import os
+import shutil
 import signal
 from contextlib import suppress
 from pathlib import Path
@@ -27,6 +28,7 @@ log = logging.getLogger(__name__)
 DRAIN_S: Final = 60  # how long connections of a changed filter chain may continue
 WORKERS_MAX: Final = 16
 MAX_ACCESS_LOG_BYTES: Final = 64 << 20  # bytes of access log
+MAX_LOG_BYTES: Final = 16 << 20  # of envoy.log
 STOP_S: Final = 5.0
 RETRY_S: Final = 0.1
 # Envoy's default of 100 instructions rejects ordinary regular expressions. The control plane limits their size.
@@ -171,7 +173,12 @@ class EnvoyProcess:
             raise OSError(f"Envoy's admin interface: {error}") from error
 
     async def rotate_log(self) -> None:
-        """Rotate the access log when it is full."""
+        """Rotate the logs that are full."""
+        own_log = self.folder / "envoy.log"
+        with suppress(OSError):
+            if own_log.stat().st_size > MAX_LOG_BYTES:  # Envoy cannot reopen its standard output
+                await asyncio.to_thread(shutil.copy, own_log, self.folder / "envoy.log.1")
+                os.truncate(own_log, 0)
         current = self.folder / "access.log"
         with suppress(OSError):
             if current.stat().st_size > MAX_ACCESS_LOG_BYTES:

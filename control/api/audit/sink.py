@@ -33,6 +33,7 @@ log = logging.getLogger("control.audit")
 # Events waiting to be written: a few seconds' worth on a busy member, or about 20 MB at the most detailed levels.
 BUFFER_EVENTS: Final = 10_000
 MEGABYTE: Final = 1 << 20
+MANY_BACKUPS: Final = 10  # above this, each rotation without a retention limit logs a warning
 STDOUT: Final = "-"
 
 EVENTS = Counter("steersman_audit_events", "Audit events written")
@@ -179,6 +180,13 @@ class AuditLog:
         stamped = [(match[1], path) for path in self._path.parent.iterdir() if (match := pattern.fullmatch(path.name))]
         # Among files with the same timestamp, the one modified last is the newest.
         backups = sorted(stamped, key=lambda backup: (backup[0], backup[1].stat().st_mtime_ns), reverse=True)
+        if not self._rotation.max_backups and not self._rotation.max_days and len(backups) > MANY_BACKUPS:
+            log.warning(
+                "%s has %d rotated audit logs, and they will fill the disk: "
+                "archive them, or set --audit-log-maxbackup or --audit-log-maxage",
+                self._path.parent,
+                len(backups),
+            )
         oldest = (
             f"{now - dt.timedelta(days=self._rotation.max_days):%Y-%m-%dT%H-%M-%S}" if self._rotation.max_days else ""
         )

@@ -82,3 +82,14 @@ def test_no_event_is_lost_when_the_log_was_moved_before_its_rotation(tmp_path, c
         log.put({"n": number, "filler": "x" * 100_000})
     log.close()
     assert lines(moved) + (lines(path) if can_reopen else []) == list(range(15))
+
+
+def test_without_a_retention_limit_many_files_cause_a_warning_and_are_kept(tmp_path, caplog):
+    for year in range(2001, 2011):
+        (tmp_path / f"audit-{year}-01-01T00-00-00.000.log").touch()
+    log = AuditLog(str(tmp_path / "audit.log"), Rotation(max_megabytes=1), ManualClock())
+    for _ in range(2):
+        log.put({"filler": "x" * 600_000})
+    log.close()
+    assert "has 11 rotated audit logs" in caplog.text
+    assert len(list(tmp_path.glob("audit-*"))) == 11
