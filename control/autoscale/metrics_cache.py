@@ -116,6 +116,7 @@ class MetricsCache:
         self._clock = clock
         self._labels = labels
         self._nodes: dict[str, _NodeReport] = {}
+        self._expired_at = clock.monotonic()
         self.history = UsageHistory()
 
     # --- for node sessions ---
@@ -134,6 +135,8 @@ class MetricsCache:
         report.pods = [pod_usage for pod in samples.pods if (pod_usage := _pod(pod, at)) is not None]
         report.claims = [_claim(claim, at) for claim in samples.claims]
         self._nodes[node] = report
+        if self._clock.monotonic() - self._expired_at > STALE_AT_LEAST_S:  # there may be no readers
+            self._drop_expired()
         used = [((pod.namespace, pod.name), pod.cpu_nano, pod.memory_bytes) for pod in report.pods]
         if usage is not None:
             used.append((("", node), usage.cpu_nano, usage.memory_bytes))
@@ -190,10 +193,13 @@ class MetricsCache:
             family.add_metric((name,), now - report.measured_at)
         yield family
 
+    def _drop_expired(self) -> None:
+        self._expired_at = self._clock.monotonic()
+        self._nodes = {name: report for name, report in self._nodes.items() if self._is_fresh(report)}
+
     def _fresh(self) -> list[_NodeReport]:
         """Drop expired reports. Return the rest oldest first, so that a moved pod's newest sample comes last."""
-        for name in [name for name, report in self._nodes.items() if not self._is_fresh(report)]:
-            del self._nodes[name]
+        self._drop_expired()
         return sorted(self._nodes.values(), key=lambda report: report.measured_at)
 
     def _is_fresh(self, report: _NodeReport) -> bool:

@@ -44,6 +44,8 @@ class UsageHistory:
                 del values[:3]
         for key in [key for key, values in self._samples.items() if at - values[-3] > OLDEST_S]:
             del self._samples[key]
+            if not key[0]:
+                self._last_sampled.pop(key[1], None)
 
     def of(self, namespace: str, name: str) -> Iterator[UsageSample]:
         """Yield the samples of a pod or a node, oldest first."""

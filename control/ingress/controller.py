@@ -176,6 +176,7 @@ class IngressController:
 
     async def _update(self) -> None:
         """Decide what is served, send it to the nodes, and report it on the objects."""
+        self._lookup.begin_round()
         addresses, previous = self._addresses(), self._ledger
         settings = globalsettings.parse(self._config_map_data(SETTINGS_KEY) or {}, self._config_map_data)
         translated = self._translations.update(self._served(), settings)

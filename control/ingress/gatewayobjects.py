@@ -101,6 +101,11 @@ class Lookup:
         self._feeds = feeds
         self._cache: dict[tuple[str, str], tuple[tuple[str, str], Any]] = {}
 
+    def begin_round(self) -> None:
+        """Forget the objects that the last round did not look up."""
+        self._cache = {key: cached for key, cached in self._cache.items() if key in self.looked_up}
+        self.looked_up.clear()
+
     def __call__(self, kind: str, key: str) -> Any:
         self.looked_up.add((kind, key))
         document = self._feeds.get(kind, key)

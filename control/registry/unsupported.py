@@ -9,7 +9,7 @@ Creating an object of an unimplemented kind also gets a warning, except in a dry
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import cache
+from functools import lru_cache
 from typing import Any, Final
 
 from control.registry.resources import Document, Resource
@@ -94,7 +94,7 @@ class _PathNode:
         self.children: dict[str, _PathNode] = {}
 
 
-@cache
+@lru_cache(maxsize=1024)
 def _path_tree(group: str, kind: str) -> _PathNode:
     root = _PathNode()
     for index, entry in enumerate(NOT_ACTED_ON.get((group, kind), ())):

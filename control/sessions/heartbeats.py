@@ -27,6 +27,7 @@ from steersman.clock import Clock
 
 log = logging.getLogger(__name__)
 
+FORGET_AFTER_S = 3600.0  # of silence, for a node that has no Node object
 TICK_S: Final = 0.25  # how precisely a stall of this member is detected
 STALL_S: Final = 1.0  # without a tick: as long as a heartbeat's period, so that one may have been missed
 DEAF_S: Final = 4.0  # without a heartbeat from any node; two missed heartbeats of the only one are no sign yet
@@ -87,6 +88,12 @@ class Heartbeats:
             return None
         relay = self._relays.get(self._followers[node_name])
         return max(last_heartbeat, self._listening_since, relay.listening_since(now) if relay else -math.inf)
+
+    def forget_deleted(self, exists: Callable[[str], bool]) -> None:
+        """Forget the nodes that are long silent and no longer exist."""
+        oldest = self._clock.monotonic() - FORGET_AFTER_S
+        for node in [node for node, heard in self._last.items() if heard < oldest and not exists(node)]:
+            del self._last[node], self._followers[node]
 
     @property
     def deaf(self) -> bool:

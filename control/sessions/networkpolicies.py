@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Final
+from typing import Any, Final
 
 from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
 from control.sessions.published import PodPeerDocument, document
@@ -122,10 +122,14 @@ class PolicyScope:
             for node in [*self._nodes.get(key, ())]:
                 self._count(key, node, -self._nodes[key][node])
             for pod, (node, policies) in [*self._selecting.items()]:
-                if key in policies:
+                if policies == {key}:
+                    del self._selecting[pod]
+                elif key in policies:
                     self._selecting[pod] = node, policies - {key}
             self._count_groups(old.policy, -1)
+            self._nodes.pop(key, None)
             del self._policies[namespace][key]
+            _drop_if_empty(self._policies, namespace)
         if new is not None:
             self._count_groups(new.policy, 1)
             self._policies.setdefault(namespace, {})[key] = new.policy
@@ -156,8 +160,10 @@ class PolicyScope:
             elif not self._users[group]:
                 del self._users[group]
                 self._groups[group.namespace].discard(group)
+                _drop_if_empty(self._groups, group.namespace)
                 for key in self._members.pop(group):
                     self._memberships[key] -= {group}
+                    _drop_if_empty(self._memberships, key)
 
     def _count(self, policy: str, node: str, step: int) -> None:
         """Change the count of the pods that a policy selects on a node."""
@@ -175,6 +181,7 @@ class PolicyScope:
             if not needs[group]:
                 del needs[group]
             marks += self._peers(group)
+        _drop_if_empty(self._needs, node)
         self._notify([node], marks)
 
     def _peers(self, group: Group) -> list[Mark]:
@@ -186,3 +193,8 @@ class PolicyScope:
     def _labels_of(self, namespace: str) -> Mapping[str, str]:
         cached = self._namespaces.get("", namespace)
         return cached.metadata.labels if cached is not None else {}
+
+
+def _drop_if_empty(table: dict[str, Any], key: str) -> None:
+    if not table[key]:
+        del table[key]

@@ -223,6 +223,7 @@ class SessionService:
                         await asyncio.sleep(ADAPT_PERIOD_S)
                         await self._update_settings(coordinator)
                         coordinator.hand_over(gateway.bridges.nodes)
+                        self.heartbeats.forget_deleted(lambda node: feeds.nodes.get("", node) is not None)
             finally:
                 self._term = None
                 gateway.sessions.detach(coordinator)

@@ -153,6 +153,8 @@ class Zone:
         old = self._entries.pop(key, None)
         if old:
             self._count[old.namespace] -= 1
+            if not self._count[old.namespace]:
+                del self._count[old.namespace]
             for name in {f"{alias}.{old.namespace}" for alias in old.aliases}:
                 self._aliases[name].discard(key)
                 if not self._aliases[name]:

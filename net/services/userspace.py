@@ -23,6 +23,7 @@ from steersman.types.core import ServicePort
 
 CONNECT_TIMEOUT_S = 1.0  # then the next endpoint is tried
 CHUNK = 1 << 16
+MAX_STICKY_CLIENTS = 65_535  # for each port; above this, the client that connected longest ago loses its affinity
 IP_FREEBIND = 15  # missing in the socket module
 
 RelayKey = tuple[str, str, int]  # a Service's key, protocol and port
@@ -51,9 +52,16 @@ class Relay:
     def choose(self, client: str) -> Address | None:
         """Pick an endpoint for a datagram client."""
         endpoint = next(iter(self.choices(client)), None)
-        if endpoint is not None and self.sticky is not None:
-            self.sticky[client] = endpoint
+        if endpoint is not None:
+            self._remember(client, endpoint)
         return endpoint
+
+    def _remember(self, client: str, endpoint: Address) -> None:
+        if self.sticky is not None:
+            self.sticky.pop(client, None)
+            self.sticky[client] = endpoint
+            if len(self.sticky) > MAX_STICKY_CLIENTS:
+                del self.sticky[next(iter(self.sticky))]
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Relay a TCP connection to the first endpoint that accepts it."""
@@ -64,8 +72,7 @@ class Relay:
                     channel = await self.connect(socket.SOCK_STREAM, endpoint)
             except (OSError, TimeoutError):
                 continue
-            if self.sticky is not None:
-                self.sticky[client] = endpoint
+            self._remember(client, endpoint)
             answers, requests = await asyncio.open_connection(sock=channel)
             with contextlib.closing(requests):
                 await asyncio.gather(_copy(reader, requests), _copy(answers, writer))

@@ -136,6 +136,7 @@ class Configuration:
         if inputs.member is not None:
             self._add_mesh_resources(inputs.member, meshed, inputs.traces, resources)
         self._memo.forget()
+        self.trials.retain(names, self._part_exists)
         return resources
 
     def _default_hosts(
@@ -168,6 +169,9 @@ class Configuration:
             return parts
 
         return self._memo.get(("parts", host.key), (host,), build) or {}
+
+    def _part_exists(self, key: str) -> bool:
+        return any(key in parts or key.removesuffix(hosts.STAND_IN) in parts for parts in self._offered.values())
 
     def _part_refused(self, key: str, reason: str) -> None:
         members = next((parts[key].routes for parts in self._offered.values() if key in parts), ())

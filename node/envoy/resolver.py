@@ -54,6 +54,8 @@ class Resolver:
         for key in self._tasks.keys() - self._asked:
             self._tasks.pop(key).cancel()
         self._addresses = {host: self._addresses[host] for _, host in self._asked if host in self._addresses}
+        for namespace in self._slots.keys() - {namespace for namespace, _ in self._asked}:
+            del self._slots[namespace]
         self._asked = set()
 
     async def wait(self, timeout_s: float) -> None:

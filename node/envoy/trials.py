@@ -7,12 +7,13 @@ are served within a few rounds.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Final, Generic, TypeVar
 
 H = TypeVar("H")
 OnRefusal = Callable[[str, str], None]  # what is refused, and why
 MAX_PENDING_OFFERS: Final = 8  # offers of a table whose answer may still come
+MAX_REMOVED_TABLES: Final = 100  # are remembered, because a table may return before Envoy has dropped it
 
 
 class Trials(Generic[H]):
@@ -38,10 +39,18 @@ class Trials(Generic[H]):
 
     def offer(self, table: str, version: str, hosts: Mapping[str, H]) -> None:
         """Record the hosts in a version of a table."""
-        offers = self._offers.setdefault(table, {})
+        offers = self._offers[table] = self._offers.pop(table, {})  # the latest offer comes last
         offers[version] = hosts
         while len(offers) > MAX_PENDING_OFFERS:
             del offers[next(iter(offers))]
+
+    def retain(self, tables: Container[str], host_exists: Callable[[str], bool]) -> None:
+        """Forget removed tables and hosts."""
+        for table in [table for table in self._offers if table not in tables][:-MAX_REMOVED_TABLES]:
+            del self._offers[table]
+            self._accepted.pop(table, None)
+            self._waiting.pop(table, None)
+        self._refused = {key: host for key, host in self._refused.items() if host_exists(key)}
 
     def answer(self, table: str, version: str, reason: str) -> bool:
         """Process an ACK, or a NACK with its `reason`. Return whether the table should be offered again."""

@@ -22,7 +22,6 @@ import dataclasses
 import logging
 import shutil
 import threading
-from collections import defaultdict
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -35,6 +34,7 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, freezing, quota, shared, staging
 from node.volumes.interface import make_directory
+from node.volumes.locks import KeyedLocks
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
@@ -63,7 +63,7 @@ log = logging.getLogger(__name__)
 RETRY_S: Final = 10.0  # after a directory could not be deleted
 RESERVED_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
 # By directory name: several of its pods may begin at once.
-_volume_locks: defaultdict[str, threading.RLock] = defaultdict(threading.RLock)
+_volume_locks = KeyedLocks()
 
 MakeRoom = Callable[[PersistentVolume], Coroutine[Any, Any, None]]  # see `Trash.make_room`
 

@@ -78,6 +78,8 @@ class DefinitionController:
         group = event.key.removeprefix(DEFINITIONS.prefix).partition(".")[2]  # a definition is named PLURAL.GROUP
         if event.deleted or event.value is None:
             self._groups.get(group, {}).pop(event.key, None)
+            if not self._groups.get(group):
+                self._groups.pop(group, None)
         else:
             self._remember(event.key, registry.decode_stored(event.value))
         others = self._groups.get(group, {}).items()

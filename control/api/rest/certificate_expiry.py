@@ -2,7 +2,7 @@
 
     apiserver_client_certificate_expiration_seconds    requests by the remaining lifetime of their certificate
 
-A request costs one count in a dictionary; certificates are parsed when somebody scrapes.
+A request costs one count in a dictionary; certificates are parsed when somebody scrapes, or when it is full.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from steersman_common.histogram import cumulative
 HOUR_S, DAY_S = 3600.0, 86400.0
 _HOURS, _DAYS = (0, 0.5, 1, 2, 6, 12), (1, 2, 4, 7, 30, 90, 180, 360)
 BUCKETS: Final = (*(hours * HOUR_S for hours in _HOURS), *(days * DAY_S for days in _DAYS))
+MAX_UNPARSED: Final = 1_000  # certificates; parsing them takes a few milliseconds
 
 
 class CertificateExpiry:
@@ -39,15 +40,20 @@ class CertificateExpiry:
         """
         if certificate is not None:
             self._requests[certificate] = self._requests.get(certificate, 0) + times
+            if len(self._requests) > MAX_UNPARSED:
+                self._update_histogram()
 
-    def collect(self) -> Iterable[Metric]:
-        """Yield the histogram. prometheus-client may call this from any thread."""
+    def _update_histogram(self) -> None:
         new_requests, self._requests = self._requests, {}
         now = self._clock.now()
         for certificate, requests in list(new_requests.items()):
             remaining_s = (x509.load_der_x509_certificate(certificate).not_valid_after_utc - now).total_seconds()
             self._counts[bisect_left(BUCKETS, remaining_s)] += requests
             self._seconds += remaining_s * requests
+
+    def collect(self) -> Iterable[Metric]:
+        """Yield the histogram. prometheus-client may call this from any thread."""
+        self._update_histogram()
         name = "apiserver_client_certificate_expiration_seconds"
         description = "Remaining lifetime of the client certificates used in requests"
         yield HistogramMetricFamily(

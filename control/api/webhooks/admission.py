@@ -99,8 +99,15 @@ class WebhooksAndPolicies:
 
     def take(self, stored: dict[str, Document]) -> None:
         """Load configurations, by their keys in the store."""
+        previous_names = self._webhook_names()
         self._stored = stored
         self._arrange()
+        for name in previous_names - self._webhook_names():
+            for metric in (REQUESTS, DURATION, REJECTED, FAILED_OPEN):
+                metric.remove_by_labels({"name": name})
+
+    def _webhook_names(self) -> set[str]:
+        return {hook["name"] for _, hook in (*self._mutating, *self._validating)}
 
     def _arrange(self) -> None:
         for kind, hooks in ((MUTATING_WEBHOOKS, self._mutating), (VALIDATING_WEBHOOKS, self._validating)):

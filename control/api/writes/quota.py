@@ -6,7 +6,7 @@ misses no concurrently created object, and two writes cannot both use a quota's 
 also writes the key. Such writes take turns within a batch (`engine.Keys`). Separate requests conflict and are planned
 again, and one succeeds in each round.
 
-A namespace that never had a quota has no such key, and its writes pay for one lookup.
+A namespace that never had a quota has no such key, and its writes pay for one lookup. The key is deleted with its namespace.
 """
 
 from __future__ import annotations
@@ -50,6 +50,8 @@ class QuotaAccounting:
         """
         document = after if after is not None else before
         assert document is not None
+        if after is None and resource.qualified == "namespaces":
+            return self._delete_order_key(document["metadata"]["name"])
         namespace = document["metadata"].get("namespace", "")
         if not namespace or not resourcequota.is_counted(resource):
             return ()
@@ -68,6 +70,14 @@ class QuotaAccounting:
         elif not charges:
             return (Check(key, order_revision),)
         return (Put(key, b"{}", expect=order_revision), *charges)
+
+    def _delete_order_key(self, namespace: str) -> tuple[Op, ...]:
+        store = self._context.store
+        order_kv = store.peek(ORDER + namespace)
+        # A quota outlives a namespace whose finalizers were removed by force, and applies again if it is recreated.
+        if order_kv is None or store.present(RESOURCE_QUOTAS.namespace_prefix(namespace)).kvs:
+            return ()
+        return (Delete(order_kv.key, expect=order_kv.mod_revision),)
 
     def _charged(
         self, resource: Resource, namespace: str, before: Mapping[str, Any] | None, after: Document | None

@@ -150,6 +150,8 @@ class Informers:
                 gone = self._informers.pop(kind)
                 self._by_group.pop((gone.group, gone.name), None)
                 self._running.pop(kind).cancel()
+                if not self._keep_filters[kind]:
+                    del self._keep_filters[kind]
             await next_change.wait()
 
     def _run(self, group: asyncio.TaskGroup, informer: Informer) -> None:

@@ -101,6 +101,8 @@ class ControllerRuntime(Runtime[Key], Generic[Key, View]):
         view = await self._controller.observe(key, self._failures.get(key))
         if view is None:
             self._failures.pop(key, None)
+            for keys in self._over_quota.values():
+                keys.discard(key)
             self._slow_keys.discard(key)
             return NOTHING
         decide, now, started = self._controller.reconcile, self._clock.now(), self._clock.monotonic()

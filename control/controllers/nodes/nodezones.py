@@ -63,6 +63,9 @@ class Zones:
         if zone is not None:
             self._nodes[zone].discard(name)
             self._lost[zone].discard(name)
+            if not self._nodes[zone]:
+                del self._nodes[zone], self._lost[zone]
+                self._next_slot.pop(zone, None)
             self._eviction_times.pop(name, None)
 
     def turn(self, name: str, now: float) -> float:

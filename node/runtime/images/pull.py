@@ -154,15 +154,15 @@ class Images:
         response = await self._client.images.List(
             images_pb2.ListImagesRequest(), metadata=self._client.metadata, timeout=30
         )
-        known = {}
+        known, origins = {}, {}
         for record in response.images:
             try:
                 image = await self._read(record.name, record.target.digest)
                 known[record.name] = replace(image, grants=tuple(record.labels.get(access.GRANTS_LABEL, "").split()))
-                self._origins[record.name] = Origin(record.labels.get(ORIGIN_LABEL, ""))
+                origins[record.name] = Origin(record.labels.get(ORIGIN_LABEL, ""))
             except (grpc.aio.AioRpcError, RegistryError, *MALFORMED) as error:
                 log.info("ignoring an incomplete image %s", fields(name=record.name, why=type(error).__name__))
-        self._known = known
+        self._known, self._origins = known, origins
 
     async def _read(self, name: str, digest: str) -> Image:
         stored: dict[str, Manifest] = {}
@@ -226,11 +226,12 @@ class Images:
     def forget(self, name: str) -> None:
         """Stop assuming that an image is here."""
         self._known.pop(name, None)
+        self._origins.pop(name, None)
 
     async def remove(self, name: str) -> None:
         """Remove an image's name; containerd frees its content unless another image uses it."""
         name = str(reference.parse(name))
-        self._known.pop(name, None)
+        self.forget(name)
         request = images_pb2.DeleteImageRequest(name=name, sync=True)
         call = self._client.images.Delete(request, metadata=self._client.metadata, timeout=60)
         await ignoring(call, grpc.StatusCode.NOT_FOUND)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import logging
 import threading
-from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
@@ -17,6 +16,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct, field
 
+from node.volumes.locks import KeyedLocks
 from steersman._files import write_atomically
 from steersman_common.csivolumes import name_on_node
 
@@ -59,10 +59,10 @@ class Records:
         self._directory = directory
         self._boot = boot
         self._records: dict[tuple[str, str], VolumeRecord] = {}
-        self._locks: defaultdict[tuple[str, str], threading.Lock] = defaultdict(threading.Lock)
+        self._locks = KeyedLocks()
         self._load()
 
-    def turn(self, driver: str, handle: str) -> threading.Lock:
+    def turn(self, driver: str, handle: str) -> threading.RLock:
         """Return the lock for driver calls about a volume: the driver is never asked for two things at once."""
         return self._locks[driver, handle]
 

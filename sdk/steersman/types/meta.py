@@ -8,6 +8,7 @@ Attributes are snake_case, JSON arrays are tuples, and an absent field has its d
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any, ClassVar, Self
 
 import msgspec
@@ -43,14 +44,9 @@ class View(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True
         return msgspec.json.encode(self)
 
 
-_decoders: dict[Any, Any] = {}
-
-
+@lru_cache(maxsize=2048)  # some view classes are created at run time
 def _decoder(cls: Any) -> Any:
-    decoder = _decoders.get(cls)
-    if decoder is None:
-        decoder = _decoders[cls] = msgspec.json.Decoder(cls)
-    return decoder
+    return msgspec.json.Decoder(cls)
 
 
 class OwnerReference(View, frozen=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib.resources
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final
 
 _PACKAGES: Final = {  # by API group; the default is the group's name without .k8s.io
@@ -49,7 +49,7 @@ def messages() -> Mapping[str, Message]:
     return by_name
 
 
-@cache
+@lru_cache(maxsize=1024)  # the arguments come from requests
 def message_of(api_version: str, kind: str) -> str | None:
     """Return the name of a kind's message, or None if it has none."""
     group, _, version = api_version.rpartition("/")

@@ -130,3 +130,13 @@ def test_a_sample_a_minute_is_kept_for_an_hour() -> None:
     clock.advance(3600)
     taken.update("node-1", message())
     assert not list(taken.history.of("shop", "web"))
+
+
+def test_a_silent_node_is_forgotten_even_if_nobody_reads_usage() -> None:
+    clock = ManualClock()
+    cache = metrics_cache(clock)
+    cache.update("deleted", message())
+    clock.advance(86400)
+    cache.update("node-1", message())
+    assert [age.labels["node"] for family in cache.collect() for age in family.samples] == ["node-1"]
+    assert list(cache.history._last_sampled) == ["node-1"]

@@ -52,3 +52,14 @@ def test_the_nodes_of_a_silent_follower_get_one_lease_to_move_to_another_member(
 
     assert (heartbeats.last("stranded"), heartbeats.last("dead")) == (8, 0)
     assert (heartbeats.is_relaying("control-2"), heartbeats.is_relaying("control-3")) == (False, True)
+
+
+def test_only_nodes_that_are_deleted_and_long_silent_are_forgotten() -> None:
+    clock = ManualClock()
+    heartbeats = Heartbeats(clock)
+    heartbeats.beat("deleted")
+    heartbeats.beat("lost")
+    clock.advance(3601)
+    heartbeats.beat("joining")
+    heartbeats.forget_deleted(lambda node: node == "lost")
+    assert [node for node in ("deleted", "lost", "joining") if heartbeats.last(node) is None] == ["deleted"]

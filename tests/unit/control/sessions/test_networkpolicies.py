@@ -142,3 +142,12 @@ def test_egress_to_a_named_port_of_any_pod_needs_all_pods(to: list[Any], port: A
     world.pods.put("b/db", pod("node-2", "db", "10.244.2.5"))
     world.settle()
     assert (("PodPeer", "b/db") in world.known["node-1"]) is expected
+
+
+def test_deleted_policies_and_pods_leave_no_entries() -> None:
+    world = World()
+    world.pods.put("a/x", pod("node-1", "web", "10.244.1.5"))
+    world.policies.put("a/x", policy("web", "web", ""))
+    world.policies.put("a/x", None)
+    world.pods.put("a/x", None)
+    assert not {name: table for name, table in vars(world.scope).items() if isinstance(table, dict) and table}

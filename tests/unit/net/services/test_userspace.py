@@ -37,3 +37,11 @@ async def test_a_connection_reaches_the_first_endpoint_that_is_there():
         writer.write_eof()
         assert await reader.read() == b"says hello"
         writer.close()
+
+
+def test_a_full_affinity_table_drops_the_least_recent_client(monkeypatch):
+    monkeypatch.setattr("net.services.userspace.MAX_STICKY_CLIENTS", 2)
+    relay = Relay(1, [("10.244.1.5", 80)], sticky={})
+    for client in "abac":
+        relay.choose(client)
+    assert set(relay.sticky) == {"a", "c"}

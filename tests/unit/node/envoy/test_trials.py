@@ -37,3 +37,17 @@ def test_bad_hosts_are_found_and_all_others_served(bad):
     assert sorted(refused) == sorted(str(number) for number in bad)
     mended = after | {str(number): Host() for number in bad}
     assert served(trials, mended) == mended
+
+
+def test_removed_tables_and_hosts_are_forgotten():
+    trials = Trials(lambda *_: None)
+    good, bad = Host(), Host(bad=True)
+    served(trials, {"kept": good})
+    served(trials, {"kept": bad, "removed": Host(bad=True)})
+    for table in map(str, range(150)):
+        trials.offer(table, "1", {})
+        trials.answer(table, "1", "")
+    trials.retain({"t"}, lambda key: key == "kept")
+    assert set(trials._offers) == set(trials._accepted) == {"t", *map(str, range(50, 150))}
+    assert list(trials._refused) == ["kept"]
+    assert trials.choose("t", {"kept": bad}) == {"kept": good}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import ssl
 
+import pytest
 from prometheus_client import CollectorRegistry
 
 from control.api.rest.certificate_expiry import CertificateExpiry
@@ -40,3 +41,14 @@ def test_each_request_counts_by_the_life_that_its_certificate_has_left() -> None
     assert within(7) == 0
     lives.observe(certificate)
     assert (within(4), within(7), registry.get_sample_value(f"{NAME}_count")) == (0, 1, 3)
+
+
+def test_certificates_do_not_accumulate_without_scrapes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("control.api.rest.certificate_expiry.MAX_UNPARSED", 2)
+    clock, registry = SystemClock(), CollectorRegistry()
+    authority, _ = CertificateAuthority.create(clock)
+    expiry = CertificateExpiry(registry, clock)
+    for _ in range(4):
+        expiry.observe(ssl.PEM_cert_to_DER_cert(authority.issue_user("ada", []).certificate.decode()))
+    assert len(expiry._requests) <= 2
+    assert registry.get_sample_value(f"{NAME}_count") == 4

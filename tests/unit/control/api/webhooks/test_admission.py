@@ -10,6 +10,7 @@ from unittest.mock import Mock
 
 import msgspec
 import pytest
+from prometheus_client import generate_latest
 
 from control.admission import CREATE, Request, View
 from control.api import audit
@@ -469,3 +470,10 @@ async def test_a_policy_for_one_version_holds_for_writes_in_another(api: Any) ->
         }
         with pytest.raises(ApiError, match="denied request") if refused else nullcontext():
             await api.client.create(scaler)
+
+
+async def test_a_deleted_webhook_loses_its_metrics(hooks: WebhooksAndPolicies) -> None:
+    await hooks.validate(write_request(), View(), {})
+    assert generate_latest().decode().count(HOOK["name"]) > 0
+    hooks.take({})
+    assert generate_latest().decode().count(HOOK["name"]) == 0

@@ -156,3 +156,18 @@ async def test_a_claims_status_puts_it_into_the_scope_of_an_attributes_class(api
         patch = {"status": {"currentVolumeAttributesClassName": name}}
         await api.client.patch("persistentvolumeclaims", "a", patch, subresource="status")
         assert await used(api) == {"persistentvolumeclaims": count}
+
+
+@pytest.mark.parametrize("quota_remains", [False, True])
+async def test_the_ordering_key_is_deleted_with_its_namespace_unless_a_quota_remains(
+    api: Api, quota_remains: bool
+) -> None:
+    await api.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+    await api.client.create({**quota(pods="1"), "metadata": {"name": "q", "namespace": "shop"}})
+    await api.client.delete("namespaces", "shop")
+    if not quota_remains:
+        await api.client.delete("resourcequotas", "q", "shop")
+    namespace = await api.client.get("namespaces", "shop")
+    await api.client.update({**namespace, "spec": {"finalizers": []}}, subresource="finalize")
+    assert api.store.peek("/core/namespaces/shop") is None
+    assert (api.store.peek("/allocations/quotas/shop") is not None) == quota_remains
