@@ -483,7 +483,7 @@ async def _run(config: MemberConfig) -> int:
             return 0
         clock = SteadyClock(SystemClock())
         member = Member(joining.result(), clock, SystemEntropy())
-        clock.show(member.registry)
+        clock.register_metrics(member.registry)
         starting = asyncio.ensure_future(member.start())
         await asyncio.wait((starting, stopping), return_when=asyncio.FIRST_COMPLETED)
         stopping.cancel()

@@ -200,7 +200,7 @@ class LinkKeeper:
     def _plan(self, peers: Mapping[str, Peer]) -> Items:
         pods = {attachment.pod_uid: attachment.address for attachment in list(self.attachments.values())}
         items = desired(self.host, self.pod_cidr, self._resources().underlay, peers, pods, self._encryption.own_keys)
-        announced = (Address(BRIDGE, address, listening=True) for address in tuple(self.announcements.held))
+        announced = (Address(BRIDGE, address, listening=True) for address in tuple(self.announcements.claimed))
         return items | {item.key: item for item in announced}
 
     def _apply(self, running: NetworkResources, change: Difference) -> None:

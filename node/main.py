@@ -362,7 +362,7 @@ async def _run(
         entropy,
     )
     parts = agent.parts
-    parts.control.on_members = enrolment.learned
+    parts.control.on_members = enrolment.save_members
     runtime.use_cluster_images(
         lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )

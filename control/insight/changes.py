@@ -60,7 +60,7 @@ def change(view: View, revision: int) -> Change | None:
 def is_visible(view: View, user_change: Change, revision: int) -> bool:
     """Whether the caller may read an object that a change wrote, or that one of its later revisions wrote."""
     writes = filter(None, (view.written(revision), *user_change.writes))
-    places = (view.place_of(key) for write in writes for key in write.keys)
+    places = (view.resolve_key(key) for write in writes for key in write.keys)
     return any(view.writes(*place) for place in places if place is not None)
 
 
@@ -113,7 +113,7 @@ def recent(view: View, limit: int, namespace: str = "") -> list[Finding]:
 def finding_of(view: View, write: Written, namespace: str = "") -> Finding | None:
     """Describe a write, if the caller may read its object and the object is in `namespace` ("" for any)."""
     for key in write.keys:
-        place = view.place_of(key)
+        place = view.resolve_key(key)
         if place is None or (namespace and place[1] != namespace) or place[0].kind in ("Event", "Lease"):
             continue
         writes = view.writes(*place)

@@ -62,7 +62,7 @@ def trace(view: View, change: Change, subject: str = "") -> Trace:
         if all_ready_at is not None and (effect.time - all_ready_at).total_seconds() > QUIET_S:
             break
         for key in effect.keys:
-            place = view.place_of(key)
+            place = view.resolve_key(key)
             if place is None or place[0].kind in ("Event", "EndpointSlice", "Endpoints"):
                 continue
             creation = _find_creation(view, place, effect)
@@ -108,7 +108,7 @@ def _uids(view: View, key: str) -> set[str] | None:
 
     Return None for other keys, because a change to a node affects pods that the node does not own.
     """
-    place = view.place_of(key) if key else None
+    place = view.resolve_key(key) if key else None
     if place is None or not place[1]:
         return None
     return {KubeObject.decode(write.kv.value).uid for write in view.writes(*place) if write.kv.value}

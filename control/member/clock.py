@@ -49,7 +49,7 @@ class SteadyClock:
         self._pending_jump: tuple[float, float] | None = None
         self.ahead = 0.0  # the size in seconds of a clock jump that has not been accepted yet
 
-    def show(self, registry: CollectorRegistry) -> None:
+    def register_metrics(self, registry: CollectorRegistry) -> None:
         """Register the clock's metrics."""
         name, description = (
             "steersman_clock_jump_seconds",

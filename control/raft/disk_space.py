@@ -26,7 +26,7 @@ class Peers(Protocol):
     def problem(self, name: str) -> str: ...
 
 
-def crowded(core: Core, peers: Peers, own_problem: str) -> str:
+def deletions_only_reason(core: Core, peers: Peers, own_problem: str) -> str:
     """Return the reason why this leader should accept only deletions, or ""."""
     voters = core.membership.voters
     problems = {name: own_problem if name == core.name else peers.problem(name) for name in voters}

@@ -130,7 +130,7 @@ class NetworkTransport:
         self._problems[name] = problem
         peer = self._peers.get(name)
         if peer is not None:
-            peer.hurry()
+            peer.reconnect_now()
 
     def _report_foreign(self, name: str) -> None:
         self.metrics.foreign_messages.labels(name).inc()

@@ -16,7 +16,7 @@ because it would otherwise diverge.
 
 Before a full disk halts the member, the log uses its reserve (see `wal`, `disk_space`). The member reports that, hands
 leadership to a member with free space, and tries to free space with a snapshot. If no majority has free space, the
-leader sets `crowded`, and the store accepts only deletions.
+leader sets `deletions_only_reason`, and the store accepts only deletions.
 
 The module is long because the ordering between disk, network and callers must be read in one place.
 """
@@ -37,7 +37,7 @@ from control.raft import membership as changes
 from control.raft.barriers import Barriers
 from control.raft.core import Batch, Core, CoreConfig, ReadState, Role, StoredState
 from control.raft.disk_latency import STATE_BYTES_PER_S, DiskLatency
-from control.raft.disk_space import crowded, successor
+from control.raft.disk_space import deletions_only_reason, successor
 from control.raft.files import Closeable, File, Files, OsFiles
 from control.raft.interface import (
     LeaderState,
@@ -116,7 +116,7 @@ class RaftNode:
         self._snapshot_problem = ""
         self._snapshot_too_large = False  # the last snapshot did not fit on the disk
         self.on_no_room: Callable[[], None] | None = None  # called when a snapshot did not fit, to shrink the next one
-        self.crowded = ""  # on the leader: why only deletions are accepted; empty if a majority has free space
+        self.deletions_only_reason = ""  # set on the leader while no majority has free disk space
         self._leadership = LeaderState("", 0, is_self=False)
         self._leadership_changed = asyncio.Event()
         self._stopped = False
@@ -672,7 +672,9 @@ class RaftNode:
         if self._freeing_space is None and (self._wal.low or self._snapshot_too_large):
             self._space_problem = self._disk_space_problem()
             self._freeing_space = self._loop.create_task(self._free_space())
-        self.crowded = crowded(core, self._transport, self._space_problem) if core.role is Role.LEADER else ""
+        self.deletions_only_reason = (
+            deletions_only_reason(core, self._transport, self._space_problem) if core.role is Role.LEADER else ""
+        )
 
     def _disk_space_problem(self) -> str:
         return disk_space_message(self._files.describe(""), self.config.segment_bytes) if self._wal.low else ""

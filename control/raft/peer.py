@@ -110,7 +110,7 @@ class Peer:
         self._poked = True
         self._wake.set()
 
-    def hurry(self) -> None:
+    def reconnect_now(self) -> None:
         """Skip the back-off and reconnect now, because a message from the member has arrived."""
         if self._waiting:
             self._retry.set()

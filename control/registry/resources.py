@@ -378,7 +378,7 @@ class Registry:
         self.has_virtual = any(resource.virtual for resource in resources)
         self._by_kind, self._by_name = by_kind, by_name
 
-    def place_of(self, key: str) -> tuple[Resource, str, str] | None:
+    def resolve_key(self, key: str) -> tuple[Resource, str, str] | None:
         """Split a store key into resource, namespace and name. Return None if it is not an object's key."""
         prefix_end = key.find("/", key.find("/", 1) + 1)
         resource = self.by_prefix.get(key[: prefix_end + 1])

@@ -364,7 +364,7 @@ class Feeds:
             return
         feeds = [feed for node_feeds in self._feeds.values() for feed in node_feeds]
         if self.shared.remembers_many_deletions:
-            self.shared.forget_deletions(min((feed.place for feed in feeds), default=self.shared.end))
+            self.shared.forget_deletions(min((feed.position for feed in feeds), default=self.shared.end))
         self._broadcast_at = asyncio.get_running_loop().time()
         self._wake(feeds)
 
@@ -454,12 +454,12 @@ class Feed:
     """Tracks the objects that one session has sent, and the marked objects that it must check again.
 
     Attributes:
-        place: The session's position in the sequence of shared changes.
+        position: The session's position in the sequence of shared changes.
     """
 
     def __init__(self, feeds: Feeds, node: str, *, takes_packed: bool) -> None:
         self.node = node
-        self.place = 0
+        self.position = 0
         self.pending = asyncio.Event()
         self._feeds = feeds
         self._takes_packed = takes_packed
@@ -480,8 +480,8 @@ class Feed:
         """Return the next message, or None if the node is up to date and has been told that it is synced."""
         self.pending.clear()
         if not self._parts:
-            self._parts.extend(self._feeds.shared.after(self.place))
-            self.place = self._feeds.shared.end
+            self._parts.extend(self._feeds.shared.after(self.position))
+            self.position = self._feeds.shared.end
         if self._parts:
             part = self._parts.popleft()
             if self._parts or self._marks or not self._synced:

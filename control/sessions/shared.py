@@ -1,6 +1,6 @@
 """The state that all nodes share: kept in the order of its changes, and encoded once for all of them.
 
-Each session has a position (`place`) in that order, where 0 means that its node has nothing yet. It sends each object
+Each session has a position in that order, where 0 means that its node has nothing yet. It sends each object
 that changed after its position once, in its latest state, so a slow node gets no backlog. Sessions at the same position
 share the same encoded messages.
 """
@@ -61,7 +61,7 @@ class SharedState:
         ranks: the order in which kinds are sent to a node.
 
     Attributes:
-        end: the place of a session that was sent everything.
+        end: the position of a session that was sent everything.
     """
 
     def __init__(self, ranks: Mapping[str, int]) -> None:
@@ -92,31 +92,31 @@ class SharedState:
         self._parts.clear()
         return True
 
-    def after(self, place: int) -> Sequence[Part]:
+    def after(self, position: int) -> Sequence[Part]:
         """Return the messages with all changes after a position."""
-        if place >= self.end:
+        if position >= self.end:
             return ()
-        if place not in self._parts:
-            fresh = list(self._changed_after(place))
+        if position not in self._parts:
+            fresh = list(self._changed_after(position))
             fresh.sort(key=lambda change: self._ranks[change[0]])
-            self._parts[place] = [*_parts(event for _, event in fresh)]
-        return self._parts[place]
+            self._parts[position] = [*_parts(event for _, event in fresh)]
+        return self._parts[position]
 
-    def _changed_after(self, place: int) -> Iterator[tuple[str, bytes]]:
+    def _changed_after(self, position: int) -> Iterator[tuple[str, bytes]]:
         """Kind and event of each object that changed, the latest change first."""
         for (kind, _), entry in reversed(self._entries.items()):
-            if entry.number <= place:
+            if entry.number <= position:
                 return
-            if place or entry.essence is not None:
+            if position or entry.essence is not None:
                 yield kind, entry.event
 
     @property
     def remembers_many_deletions(self) -> bool:
         return self._deletions > MAX_REMEMBERED_DELETIONS
 
-    def forget_deletions(self, place: int) -> None:
+    def forget_deletions(self, position: int) -> None:
         """Forget the deletions up to a position that every session has reached."""
-        sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
+        sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= position]
         for mark in sent:
             del self._entries[mark]
         self._deletions -= len(sent)

@@ -119,7 +119,7 @@ def _add_damage(
 
     def visible(harms: Iterable[damage.Harm]) -> Iterable[Thing]:
         for key, reason in harms:
-            if (place := kinds.place_of(key)) and may(*place):
+            if (place := kinds.resolve_key(key)) and may(*place):
                 resource, namespace, name = place
                 yield Thing(
                     api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name, reason=reason
@@ -150,7 +150,7 @@ def _differing(
         old, new = before.get(key), after.get(key)
         if old is new or (old is not None and new is not None and old.mod_revision == new.mod_revision):
             continue
-        if place := kinds.place_of(key):
+        if place := kinds.resolve_key(key):
             yield place[0], old, new
 
 

@@ -167,7 +167,7 @@ class Replay:
         """Record the writes that controllers made in the cluster."""
         actors = {runtime.name for runtime in self._cluster.controllers.runtimes} | {scheduler.NAME}
         for key, value, _, revision, deleted, actor, _, _ in records:
-            place = self._cluster.context.registry.place_of(key)
+            place = self._cluster.context.registry.resolve_key(key)
             if actor not in actors or place is None or key.startswith(EVENTS):
                 continue
             resource, namespace, name = place

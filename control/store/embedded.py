@@ -348,9 +348,9 @@ class EmbeddedStore(Store):
         size = commands.weight(txn)
         if size > self._max_txn:
             raise ValueError(f"a transaction of {size} bytes is too large: the limit is {self._max_txn} bytes")
-        if self.raft.crowded and not all(map(_advances_deletion, txn.ops)):
+        if self.raft.deletions_only_reason and not all(map(_advances_deletion, txn.ops)):
             raise StoreFullError(
-                f"{self.raft.crowded}. Only deletions are accepted: delete objects, or free disk space"
+                f"{self.raft.deletions_only_reason}. Only deletions are accepted: delete objects, or free disk space"
             )
         live = self._applied.state.live_bytes + size
         if live <= self._quota:

@@ -53,7 +53,7 @@ class Announcements:
     """
 
     def __init__(self, take: AssignAddress, release: AssignAddress) -> None:
-        self.held: set[str] = set()
+        self.claimed: set[str] = set()
         self._take = take
         self._release = release
         self._tasks: dict[str, asyncio.Task[None]] = {}
@@ -64,16 +64,16 @@ class Announcements:
     def open(self, channel: socket.socket, addresses: Collection[str]) -> None:
         """Start listening on a socket from `open_socket`. `addresses` were assigned by an earlier run."""
         self._socket, self._mac = channel, channel.getsockname()[4]
-        self.held = set(addresses)
+        self.claimed = set(addresses)
         asyncio.get_running_loop().add_reader(channel, self._read, channel)
 
     async def follow(self, desired: Collection[str]) -> None:
         """Claim these addresses as soon as they are free, and release all others."""
-        for address in [address for address in (*self._tasks, *self.held) if address not in desired]:
+        for address in [address for address in (*self._tasks, *self.claimed) if address not in desired]:
             if task := self._tasks.pop(address, None):
                 await cancel_and_wait(task)
-            if address in self.held:
-                self.held.discard(address)
+            if address in self.claimed:
+                self.claimed.discard(address)
                 await self._release(address)
                 log.info("stopped announcing address %s", address)
         for address in desired:
@@ -82,19 +82,19 @@ class Announcements:
 
     async def _claim(self, address: str) -> None:
         wait_logged = False
-        while address not in self.held:
+        while address not in self.claimed:
             if await self._is_taken(address):
                 if not wait_logged:
                     log.info("address %s is still announced by another host, waiting", address)
                 wait_logged = True
                 await asyncio.sleep(CONFLICT_RETRY_S)
                 continue
-            self.held.add(address)  # recorded first, so that a concurrent check of the links completes it
+            self.claimed.add(address)  # recorded first, so that a concurrent check of the links completes it
             try:
                 await self._take(address)
             except Exception:
                 log.exception("cannot assign address %s to this host, will retry", address)
-                self.held.discard(address)
+                self.claimed.discard(address)
                 await asyncio.sleep(CONFLICT_RETRY_S)
                 continue
             log.info("announcing address %s from this host", address)

@@ -56,7 +56,7 @@ class IpvsState:
 Servers = Mapping[VirtualServer, Endpoints]
 
 
-def is_there() -> bool:
+def is_available() -> bool:
     """Whether the kernel supports IPVS and ipvsadm is installed."""
     try:
         subprocess.run(["modprobe", "ip_vs"], capture_output=True, check=False)

@@ -37,7 +37,7 @@ MODES: Final = ("nftables", "iptables", "ipvs", "userspace")
 
 def usable(mode: str) -> str:
     """Return `mode`, or nftables if `mode` is ipvs and this host lacks IPVS."""
-    if mode == "ipvs" and not ipvs.is_there():
+    if mode == "ipvs" and not ipvs.is_available():
         log.warning(
             "IPVS is not available on this host (it needs the kernel module ip_vs and ipvsadm): falling back to "
             "the proxy mode nftables"

@@ -142,7 +142,7 @@ class Enrolment:
         self._files.save(identity)
         self.identity = identity
 
-    def learned(self, members: Sequence[str]) -> None:
+    def save_members(self, members: Sequence[str]) -> None:
         """Save the members' current addresses for the agent's next start."""
         assert self.identity is not None
         if tuple(members) != self.identity.members:

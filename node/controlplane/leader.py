@@ -101,7 +101,7 @@ class Search:
         self._next_dial = now
         self._leader = leader
 
-    async def found(self, address: str) -> None:
+    async def close_others(self, address: str) -> None:
         """Close all connections except the one that has a session."""
         others = [self._dialled.pop(other) for other in list(self._dialled) if other != address]
         for member in others:

@@ -234,7 +234,7 @@ class ControlPlane:
             await handler.welcomed(welcome)
             welcomed = self.connected = self.had_session = True
             self.revoked = False
-            await self._search.found(target)
+            await self._search.close_others(target)
             self._metrics.session.set(1)
             self._metrics.sessions.inc()
             log.info("session with %s is up", target)

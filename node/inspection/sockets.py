@@ -12,7 +12,7 @@ from node.checks import ports
 from node.checks.system import read_text
 from steersman_common.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
 
-MAX_SOCKETS: Final = 64  # the most sockets in one answer
+MAX_SOCKETS: Final = 64  # limits only the sockets on ports that were not asked about
 ALL_PORTS: Final = range(65536)
 OUTCOMES: Final = {
     errno.ECONNREFUSED: Outcome.REFUSED,

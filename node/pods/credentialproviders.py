@@ -16,7 +16,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 import yaml
 
-from node.pods.credentials import MALFORMED, matches, matching_auths, parse_auths, place_of
+from node.pods.credentials import MALFORMED, matches, matching_auths, parse_auths, scope_of
 from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
 from steersman.clock import Clock
@@ -86,7 +86,7 @@ class CredentialProvider:
         reference = parse(image)
         patterns = self._settings.match_images
         if not any(
-            each == EVERY_IMAGE or matches(place_of(each), reference.domain, reference.path) for each in patterns
+            each == EVERY_IMAGE or matches(scope_of(each), reference.domain, reference.path) for each in patterns
         ):
             return []
         keys = {"Image": reference.repository, "Registry": reference.domain, "Global": ""}

@@ -105,10 +105,10 @@ def _read(configuration: bytes) -> list[tuple[str, rt.RegistryAuth]]:
 
 def parse_auths(entries: Mapping[str, Any]) -> list[tuple[str, rt.RegistryAuth]]:
     """Parse Docker's `auths` into scopes and credentials. Empty entries belong to credential helpers and are skipped."""
-    return [(place_of(name), rt.RegistryAuth.from_entry(entry)) for name, entry in entries.items() if entry]
+    return [(scope_of(name), rt.RegistryAuth.from_entry(entry)) for name, entry in entries.items() if entry]
 
 
-def place_of(name: str) -> str:
+def scope_of(name: str) -> str:
     """Convert a key of Docker's `auths` to a scope. "https://index.docker.io/v1/" means the whole registry."""
     server, _, path = name.removeprefix("https://").removeprefix("http://").partition("/")
     for version in ("v1", "v2"):

@@ -187,7 +187,7 @@ class ReasonReader:
         hidden = [
             write.revision < first_visible_revision(self._context, caller, "get", *location)
             for write in change.writes
-            for location in map(view.place_of, write.keys)
+            for location in map(view.resolve_key, write.keys)
             if location is not None
         ]
         return bool(hidden) and all(hidden)

@@ -165,7 +165,7 @@ class Timeline:
 
 def timeline_of(view: View, key: str) -> Timeline | None:
     """The history of a key. None for events, and for keys that are not objects."""
-    place = view.place_of(key) or _unserved_place(key)
+    place = view.resolve_key(key) or _unserved_place(key)
     writes = list(reversed(view.writes(*place))) if place is not None and place[0].prefix != "/core/events/" else []
     if place is None or not writes:
         return None

@@ -150,7 +150,7 @@ def _causes(view: View, revision: int) -> list[Finding]:
 
 def _step(view: View, revision: int, keys: Sequence[str]) -> Finding | None:
     for key in keys:
-        location = view.place_of(key)
+        location = view.resolve_key(key)
         if location is None or location[0].kind == "Event":
             continue
         writes = view.writes(*location)

@@ -158,9 +158,9 @@ class View:
             if not after:
                 return
 
-    def place_of(self, key: str) -> tuple[Resource, str, str] | None:
+    def resolve_key(self, key: str) -> tuple[Resource, str, str] | None:
         """Split a store key into resource, namespace and name. Return None if it is not an object's key."""
-        return self._registry.place_of(key)
+        return self._registry.resolve_key(key)
 
     # --- time ---
 
@@ -186,7 +186,7 @@ class View:
     def _load_all(self, resource: Resource, namespace: str, keys: Sequence[str] | None) -> Iterable[KeyValue]:
         if keys is not None:
             for key in keys:
-                location = self.place_of(key)
+                location = self.resolve_key(key)
                 kv = self._load(*location) if location is not None else None
                 if kv is not None:
                     yield kv

@@ -138,7 +138,7 @@ class Mirror(Mvcc):
         versions = self._changes[first + self._oldest_change]
         return bool(versions) and versions[0].time < horizon
 
-    def become(self, fresh: Mirror) -> None:
+    def replace_state(self, fresh: Mirror) -> None:
         """Replace this mirror's state in place, so that existing references to it see the new state."""
         fresh.conflicts = self.conflicts
         self.__dict__.update(fresh.__dict__)
@@ -316,7 +316,7 @@ class Follower:
             except EtcdRefusedError as error:
                 if "compacted" not in str(error):
                     raise
-        self._mirror.become(fresh)
+        self._mirror.replace_state(fresh)
         self._position = position
         if fresh.compacted > self._since:
             self.losses += 1

@@ -55,14 +55,14 @@ async def test_an_address_answers_and_moves_only_when_its_host_is_gone(world, cl
         assert _neighbour(world, client) == _mac(world, first)
 
         world.ip("link", "set", "eth0", "down", netns=first.netns)
-        await until(lambda: BALANCER in second.network._links.announcements.held, "the second takes over")
+        await until(lambda: BALANCER in second.network._links.announcements.claimed, "the second takes over")
         assert (await reached(world, client))[0] == "pod"
         await until(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are notified")
 
 
 def _waiting(host: Any) -> str:
-    held = host.network._links.announcements
-    return "another host's" if BALANCER in held._answered and BALANCER not in held.held else ""
+    announcements = host.network._links.announcements
+    return "another host's" if BALANCER in announcements._answered and BALANCER not in announcements.claimed else ""
 
 
 def _neighbour(world: Any, client: str) -> str:
@@ -88,7 +88,7 @@ async def test_an_address_outlives_the_agent_and_goes_when_it_is_wanted_no_more(
         await host.network.start(host.pod_cidr)
         assert (await world.in_netns(client, tcp, BALANCER, 80))[0] == "pod"
         await host.network.sync(world.view)
-        assert host.network._links.announcements.held == {BALANCER}
+        assert host.network._links.announcements.claimed == {BALANCER}
         world.services.clear()
         await host.network.sync(world.view)
         assert BALANCER not in world.ip("addr", netns=host.netns)

@@ -262,6 +262,8 @@ async def test_on_full_disks_everything_can_be_removed_and_writes_go_on_when_the
     assert (await leader.range("/a/")).count == 0
     for name in NAMES:
         (cluster.folder / name / "filler").unlink()
-    await until(lambda: not any(store.status().problem or store.raft.crowded for store in cluster.stores.values()))
+    await until(
+        lambda: not any(store.status().problem or store.raft.deletions_only_reason for store in cluster.stores.values())
+    )
     for number in range(120):
         await commit_somewhere(Put(f"/a/x/{number:05}", bytes(16_000)))

@@ -41,7 +41,7 @@ def test_a_jump_that_is_taken_back_is_never_seen(jump: float) -> None:
     machine = Machine()
     registry = CollectorRegistry()
     clock = SteadyClock(machine)
-    clock.show(registry)
+    clock.register_metrics(registry)
     machine.error = jump
     for _ in range(20):
         machine.up += ACCEPT_JUMP_AFTER_S / 21

@@ -289,7 +289,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_
     successor = await cluster.leader(*others)
     assert leader.status().role == "follower"  # it goes on, on what it had in reserve
     assert len(cluster.machines[successor.config.name].values) >= acknowledged
-    assert not successor.crowded  # two of three have room
+    assert not successor.deletions_only_reason  # two of three have room
     problems: set[str] = set()
     while leader.status().role != "stopped":  # until that is spent too
         await successor.propose(bytes(1000))
@@ -312,8 +312,15 @@ async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
     for disk in cluster.disks.values():
         disk.capacity = disk.used
 
-    def crowded() -> str:
-        return next((node.crowded for node in cluster.nodes.values() if node.is_leader and node.crowded), "")
+    def deletions_only_reason() -> str:
+        return next(
+            (
+                node.deletions_only_reason
+                for node in cluster.nodes.values()
+                if node.is_leader and node.deletions_only_reason
+            ),
+            "",
+        )
 
     async def written(data: bytes) -> None:
         async with asyncio.timeout(PATIENCE_S):
@@ -325,14 +332,16 @@ async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
                     await asyncio.sleep(0)
 
     async with asyncio.timeout(PATIENCE_S):
-        while not (problem := crowded()):
+        while not (problem := deletions_only_reason()):
             await written(bytes(1000))
     assert "too few members have free disk space" in problem
     for _ in range(3):  # removals, as far as the store is concerned: they still go through
         await written(b"small")
     for disk in cluster.disks.values():
         disk.capacity = None
-    await cluster.until(lambda: not any(node.crowded or node.status().problem for node in cluster.nodes.values()))
+    await cluster.until(
+        lambda: not any(node.deletions_only_reason or node.status().problem for node in cluster.nodes.values())
+    )
     await written(bytes(1000))
 
 
@@ -348,8 +357,8 @@ async def test_a_log_that_fills_the_disk_makes_room_by_a_snapshot(
     times = 0
     for _ in range(100):
         await node.propose(bytes(1000))
-        times += node.crowded != ""
-        await cluster.until(lambda: not node.crowded)
+        times += node.deletions_only_reason != ""
+        await cluster.until(lambda: not node.deletions_only_reason)
     assert times > 3
     assert node.status().role == "leader"
     assert cluster.disks["a"].used < 5 << 14

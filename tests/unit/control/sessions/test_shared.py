@@ -22,19 +22,19 @@ def note(state: SharedState, *services: ServiceDocument) -> None:
         assert state.note(("Service", one.key), one)
 
 
-def events_after(state: SharedState, place: int) -> list[tuple[str, str, int]]:
-    """What a session at that place sends its node."""
-    events = [event for part in state.after(place) for event in part.plain.changes.events]
+def events_after(state: SharedState, position: int) -> list[tuple[str, str, int]]:
+    """What a session at that position sends its node."""
+    events = [event for part in state.after(position) for event in part.plain.changes.events]
     return [(pb.WatchEvent.Kind.Name(e.kind), e.object.name, e.object.revision) for e in events]
 
 
 def test_a_node_hears_of_each_object_once_and_in_its_newest_state() -> None:
     state = SharedState(RANKS)
     note(state, service("a"), service("b"))
-    place = state.end
+    position = state.end
     note(state, service("a", 2), service("a", 3), service("c"))
     assert state.note(("Service", "default/b"), None)
-    assert sorted(events_after(state, place)) == [("ADDED", "c", 1), ("DELETED", "b", 0), ("MODIFIED", "a", 3)]
+    assert sorted(events_after(state, position)) == [("ADDED", "c", 1), ("DELETED", "b", 0), ("MODIFIED", "a", 3)]
     assert {name for _, name, _ in events_after(state, 0)} == {"a", "c"}, "a new agent is not sent deletions"
     assert events_after(state, state.end) == []
 
@@ -69,7 +69,7 @@ def test_deletions_are_forgotten_when_every_session_has_heard_of_them() -> None:
     state = SharedState(RANKS)
     note(state, service("a"), service("b"))
     state.note(("Service", "default/a"), None)
-    place = state.end
+    position = state.end
     state.note(("Service", "default/b"), None)
-    state.forget_deletions(place)
+    state.forget_deletions(position)
     assert events_after(state, 1) == [("DELETED", "b", 0)]

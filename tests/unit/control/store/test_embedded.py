@@ -36,7 +36,7 @@ class LogNode:
     def __init__(self, log: SharedLog, machine, name: str) -> None:
         self.log, self.machine, self.name = log, machine, name
         self.leader, self.problem = "m0", ""
-        self.crowded = ""
+        self.deletions_only_reason = ""
         self.error: Exception | None = None
         log.nodes.append(self)
 
@@ -208,7 +208,7 @@ async def test_while_no_majority_has_room_only_what_makes_room_is_taken(log: Sha
     first, _ = await store.commit([put("/a/1"), put("/a/2")])
     assert isinstance(first, Committed)
     node = log.nodes[0]
-    node.crowded = "the disk of m0, m1 is full, and no majority of the members has room"
+    node.deletions_only_reason = "the disk of m0, m1 is full, and no majority of the members has room"
     with pytest.raises(StoreFullError, match=r"m0, m1 is full.*delete objects"):
         await store.commit([put("/a/3")])
     with pytest.raises(StoreFullError):
@@ -218,7 +218,7 @@ async def test_while_no_majority_has_room_only_what_makes_room_is_taken(log: Sha
     assert all(
         isinstance(result, Committed) for result in await store.commit([Txn((Delete("/a/1"),)), Txn((Delete("/a/2"),))])
     )
-    node.crowded = ""
+    node.deletions_only_reason = ""
     await store.commit([put("/a/3")])
 
 

@@ -102,7 +102,7 @@ async def test_members_that_refuse_are_left_alone_longer_and_longer():
 async def test_a_session_closes_the_other_connections_and_its_end_its_own():
     network = Network(a=(1e9, READY), b=(0.0, READY), c=(0.0, READY))
     assert await network.next() == "b"
-    await network.search.found("b")
+    await network.search.close_others("b")
     assert [(address, channel.closed) for address, channel in network.dialled] == [("a", True), ("b", False)]
     await network.search.end("c")
     assert network.dialled[1][1].closed

@@ -79,7 +79,7 @@ def test_the_members_received_are_dialled_first_and_kept_for_the_next_start(tmp_
     enrolment = Enrolment(IdentityFile(tmp_path), clock, entropy)
     enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))
     plane = ControlPlane(["old:1", "given:1"], nobody, Lease(1.0, 0.0), NodeMetrics(), clock, entropy)
-    plane.on_members = enrolment.learned
+    plane.on_members = enrolment.save_members
     plane.learn(["new:1", "newer:1"])
     assert plane.members == ["new:1", "newer:1", "old:1", "given:1"]
     plane.learn([])
