@@ -19,13 +19,13 @@ _waiting: WeakKeyDictionary[asyncio.AbstractEventLoop, deque[asyncio.Future[None
 
 
 class TimeSlice:
-    """Limits how long a task blocks the event loop. Await `over` between the steps of long work."""
+    """Limits how long a task blocks the event loop. Await `yield_if_due` between the steps of long work."""
 
     def __init__(self, clock: Clock | None = None) -> None:
         self._now = (clock or SystemClock()).monotonic
         self._deadline = self._now() + SLICE_S
 
-    async def over(self) -> None:
+    async def yield_if_due(self) -> None:
         """Yield to other tasks if this slice is used up."""
         if self._now() >= self._deadline:
             await _wait_for_turn()

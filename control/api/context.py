@@ -96,7 +96,7 @@ class ApiContext:
         """Like `index`, but first brings a resource's index nearly up to date, in slices, so that a lookup is quick."""
         index, time_slice = self.index, TimeSlice(self.clock)
         while index is not None and index.catch_up(resource.prefix, INDEXED_AT_ONCE):
-            await time_slice.over()
+            await time_slice.yield_if_due()
         return index
 
     @cached_property

@@ -210,7 +210,7 @@ class Handlers:
         positions: list[int] = []
         time_slice = TimeSlice(self.context.clock)
         for position, write in enumerate(request.writes):
-            await time_slice.over()
+            await time_slice.yield_if_due()
             try:
                 writes.append(self._write(write, caller))
                 positions.append(position)
@@ -219,7 +219,7 @@ class Handlers:
         outcomes.update(zip(positions, await self._engine.execute_all(writes), strict=True))
         response = pb.BatchResponse()
         for position in range(len(request.writes)):
-            await time_slice.over()
+            await time_slice.yield_if_due()
             outcome = outcomes[position]
             if isinstance(outcome, ApiError):
                 response.results.add(error=outcome.to_proto())

@@ -21,8 +21,8 @@ from typing import Final
 from steersman._files import sync_directory
 from steersman.clock import Clock, Entropy
 
-CHUNK_BYTES: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond
-RESERVE: Final = 1 << 30  # bytes of the disk that stay free: the member's log is on it
+CHUNK_BYTES: Final = 256 << 10  # TLS encrypts a chunk of this size in a fraction of a millisecond
+RESERVE: Final = 1 << 30  # bytes to keep free for the Raft log, which is on the same disk
 YOUNG_S: Final = 3600.0  # grace period for unreferenced blobs, which are uploaded before their tag
 ABANDONED_S: Final = 3600.0  # an upload that receives nothing for this long is discarded
 
@@ -56,7 +56,7 @@ class Contents:
         self._entropy = entropy
         self._sizes: dict[str, int] | None = None  # digest -> bytes; read from the disk when first needed
         self._scanning = asyncio.Lock()
-        self._uploads: dict[str, Arrival] = {}
+        self._uploads: dict[str, Upload] = {}
 
     async def _load_sizes(self) -> dict[str, int]:
         async with self._scanning:  # a second scan would delete the uploads that began after the first
@@ -79,7 +79,7 @@ class Contents:
 
     async def used(self) -> int:
         """Return the total size of all blobs in bytes, including uploads in progress."""
-        return sum((await self._load_sizes()).values()) + sum(arrival.size for arrival in self._uploads.values())
+        return sum((await self._load_sizes()).values()) + sum(upload.size for upload in self._uploads.values())
 
     async def read(self, digest: str, offset: int = 0) -> AsyncIterator[bytes]:
         """Stream a blob, starting at `offset`. Raises FileNotFoundError."""
@@ -97,23 +97,23 @@ class Contents:
 
     # --- uploads ---
 
-    async def arrival(self, expected: int = 0) -> Arrival:
+    async def start_upload(self, expected: int = 0) -> Upload:
         """Start an upload of `expected` bytes (0 if unknown). Raises RegistryFullError."""
         await self._load_sizes()
         await self.check_room(expected)
-        arrival = Arrival(self, self._upload_dir / self._entropy.token(24), self._clock)
-        self._uploads[arrival.id] = arrival
-        return arrival
+        upload = Upload(self, self._upload_dir / self._entropy.token(24), self._clock)
+        self._uploads[upload.id] = upload
+        return upload
 
-    def arriving(self, identity: str) -> Arrival | None:
-        """An upload in progress, by its id."""
+    def find_upload(self, identity: str) -> Upload | None:
+        """Return the upload in progress with this ID, or None."""
         return self._uploads.get(identity)
 
     async def discard_abandoned(self) -> None:
         """Discard the uploads of interrupted pushes. Each holds a file descriptor, and counts towards the limit."""
-        for arrival in list(self._uploads.values()):
-            if self._clock.monotonic() - arrival.active_at > ABANDONED_S:
-                await arrival.give_up()
+        for upload in list(self._uploads.values()):
+            if self._clock.monotonic() - upload.active_at > ABANDONED_S:
+                await upload.abort()
 
     async def check_room(self, more: int) -> None:
         """Raise RegistryFullError unless there is space for `more` additional bytes."""
@@ -130,16 +130,16 @@ class Contents:
                 f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
             )
 
-    def arrived(self, arrival: Arrival, digest: str) -> None:
+    def commit_upload(self, upload: Upload, digest: str) -> None:
         """Move uploaded contents into place. Runs in a thread."""
-        arrival.path.replace(self._path(digest))
+        upload.path.replace(self._path(digest))
         sync_directory(self._blob_dir)
 
-    def end_arrival(self, arrival: Arrival, digest: str = "") -> None:
-        """Record the end of an upload, which either stored contents under their digest or stored nothing."""
-        self._uploads.pop(arrival.id, None)
+    def end_upload(self, upload: Upload, digest: str = "") -> None:
+        """Record the end of an upload. `digest` is empty if no blob was stored."""
+        self._uploads.pop(upload.id, None)
         if digest and self._sizes is not None:
-            self._sizes[digest] = arrival.size
+            self._sizes[digest] = upload.size
 
     async def sweep(self, kept: Collection[str]) -> int:
         """Remove contents that are not in `kept`, except recent ones; return the bytes freed."""
@@ -162,7 +162,7 @@ class Contents:
         return removed
 
     async def remove(self, digests: Collection[str]) -> None:
-        """Remove contents that are needed no longer, whatever their age."""
+        """Remove these blobs, regardless of their age."""
         known = await self._load_sizes()
         for digest in digests:
             if known.pop(digest, None) is not None:
@@ -173,8 +173,8 @@ class Contents:
         await asyncio.to_thread(os.utime, self._path(digest))
 
 
-class Arrival:
-    """An upload in progress: `add` its pieces, then `finish`, or `give_up`."""
+class Upload:
+    """A blob upload in progress. Call `add` for each chunk, and then `finish` or `abort`."""
 
     def __init__(self, contents: Contents, path: Path, clock: Clock) -> None:
         self._contents = contents
@@ -207,27 +207,27 @@ class Arrival:
         self.active_at = self._clock.monotonic()
         actual_digest = f"sha256:{self._hash.hexdigest()}"
         if digest and actual_digest != digest:
-            await self.give_up()
+            await self.abort()
             raise DigestError(f"digest mismatch: the content has the digest {actual_digest}, not {digest}")
         try:
             await asyncio.to_thread(self._commit, actual_digest)
         except BaseException:
-            await self.give_up()
+            await self.abort()
             raise
-        self._contents.end_arrival(self, actual_digest)
+        self._contents.end_upload(self, actual_digest)
         return actual_digest
 
     def _commit(self, digest: str) -> None:
         self._file.flush()
         os.fdatasync(self._file.fileno())
         self._file.close()
-        self._contents.arrived(self, digest)
+        self._contents.commit_upload(self, digest)
 
-    async def give_up(self) -> None:
+    async def abort(self) -> None:
         """Discard the upload."""
         self._file.close()
         self.path.unlink(missing_ok=True)
-        self._contents.end_arrival(self)
+        self._contents.end_upload(self)
 
 
 def _gib(size: int) -> str:

@@ -89,14 +89,14 @@ class Peers:
                 async with self.request(member, "GET", CONTENTS_PATH + digest) as response:
                     if response.status != 200:
                         continue
-                    arrival = await contents.arrival(response.content_length or 0)
+                    upload = await contents.start_upload(response.content_length or 0)
                     try:
                         async for piece in response.content.iter_chunked(1 << 20):
-                            await arrival.add(piece)
+                            await upload.add(piece)
                     except BaseException:
-                        await arrival.give_up()
+                        await upload.abort()
                         raise
-                    await arrival.finish(digest)
+                    await upload.finish(digest)
                     return True
             except (OSError, aiohttp.ClientError, TimeoutError) as error:
                 log.info("cannot fetch from member %s the blob %s: %s", member, digest, error or type(error).__name__)

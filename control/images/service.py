@@ -30,7 +30,7 @@ log = logging.getLogger("control.images")
 
 LOOK_EVERY_S: Final = 600.0
 COLLECTOR: Final = "system:image-collector"  # removes the images of deleted namespaces
-MANIFEST_CACHE_SIZE: Final = 10_000  # manifests that are not read again
+MANIFEST_CACHE_SIZE: Final = 10_000  # the number of cached manifests
 
 
 class MissingContentError(Exception):
@@ -86,7 +86,7 @@ class ImageRegistry:
         return [image for image in self.names.list(name) if self.scope(image.namespace).owns(image)]
 
     async def belongs_to(self, scope: Scope, digest: str, likely_name: str = "") -> bool:
-        """Whether a scope may use some contents, as far as this member knows. `likely_name` is searched first."""
+        """Return whether a scope may use a blob, according to this member. `likely_name` is searched first."""
         # A former leader's records would make a client skip blobs that the new leader does not know.
         if self._is_leader() and self.recent.has(scope, digest):
             return True
@@ -133,13 +133,13 @@ class ImageRegistry:
             if not await self.can_use(scope, part):
                 raise MissingContentError(part)
             await self.contents.touch(part)
-        arrival = await self.contents.arrival(len(data))
+        upload = await self.contents.start_upload(len(data))
         try:
-            await arrival.add(data)
+            await upload.add(data)
         except BaseException:
-            await arrival.give_up()
+            await upload.abort()
             raise
-        digest = await arrival.finish(digest)
+        digest = await upload.finish(digest)
         self.recent.add(scope, [digest])
         return digest
 
@@ -234,7 +234,7 @@ class ImageRegistry:
             await self.tidy()
 
     async def tidy(self) -> None:
-        """One round of `keep`."""
+        """Fetch missing blobs. Delete abandoned uploads, images of deleted namespaces, and unreferenced blobs."""
         self.recent.expire()
         await self.contents.discard_abandoned()
         if self._is_leader():

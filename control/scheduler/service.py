@@ -262,7 +262,7 @@ class Scheduler:
         time_slice = TimeSlice(self._clock)
         preemptions: list[tuple[PodInfo, Preemption]] = []
         for queued in batch:
-            await time_slice.over()
+            await time_slice.yield_if_due()
             if queued.pod.uid not in self.queue:
                 continue  # gone meanwhile
             started = self._clock.monotonic()

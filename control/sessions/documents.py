@@ -1,7 +1,7 @@
 """The cached form of each object that is sent to nodes: its JSON, and the fields that decide which nodes need it.
 
 These are views for `steersman.cache.Cache`. Each keeps the document's bytes, so sending it needs no encoding, and
-extracts its fields once per change. `essence` is a hash of the fields that agents act on. A change that does not affect
+extracts its fields once per change. `digest` is a hash of the fields that agents act on. A change that does not affect
 the hash is not sent, such as a status that the agent itself reported, or another node's image list.
 """
 
@@ -44,7 +44,7 @@ class Document(KubeObject, frozen=True):
     """The metadata and the raw JSON of an object of any kind."""
 
     raw: bytes = b""
-    essence: int = 0
+    digest: int = 0
 
     @property
     def for_nodes(self) -> bytes:
@@ -54,7 +54,7 @@ class Document(KubeObject, frozen=True):
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
-        return cls(metadata=_metadata.decode(raw).metadata, raw=raw, essence=hash(raw))
+        return cls(metadata=_metadata.decode(raw).metadata, raw=raw, digest=hash(raw))
 
 
 class _Metadata(KubeObject, frozen=True):
@@ -122,7 +122,7 @@ class NetworkPolicyDocument(Document, frozen=True):
         raw = data.encode() if isinstance(data, str) else bytes(data)
         policy = _policy.decode(raw)
         return cls(
-            metadata=policy.metadata, raw=raw, essence=hash((policy.uid, policy.spec.encode())), policy=read(policy)
+            metadata=policy.metadata, raw=raw, digest=hash((policy.uid, policy.spec.encode())), policy=read(policy)
         )
 
 
@@ -147,7 +147,7 @@ class VolumeAttachmentDocument(Document, frozen=True):
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
         attachment = _attachment.decode(raw)
-        return cls(metadata=attachment.metadata, raw=raw, essence=hash(raw), node_name=attachment.spec.node_name)
+        return cls(metadata=attachment.metadata, raw=raw, digest=hash(raw), node_name=attachment.spec.node_name)
 
 
 class TrashedVolumeDocument(Document, frozen=True):
@@ -164,7 +164,7 @@ class TrashedVolumeDocument(Document, frozen=True):
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
         trashed = TrashedVolume.decode(raw)
-        return cls(metadata=trashed.metadata, raw=raw, essence=hash(raw), node_name=trashed.spec.node)
+        return cls(metadata=trashed.metadata, raw=raw, digest=hash(raw), node_name=trashed.spec.node)
 
 
 class ClaimDocument(Document, frozen=True):
@@ -180,7 +180,7 @@ class ClaimDocument(Document, frozen=True):
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
         claim = _claim.decode(raw)
-        return cls(metadata=claim.metadata, raw=raw, essence=hash(raw), volume_name=claim.spec.volume_name)
+        return cls(metadata=claim.metadata, raw=raw, digest=hash(raw), volume_name=claim.spec.volume_name)
 
 
 class VolumeDocument(Document, frozen=True):
@@ -209,7 +209,7 @@ class VolumeDocument(Document, frozen=True):
         return cls(
             metadata=volume.metadata,
             raw=raw,
-            essence=hash(raw),
+            digest=hash(raw),
             claim=f"{claim_ref.namespace}/{claim_ref.name}" if claim_ref is not None else "",
             node_name=node_of(volume),
             secrets=_secrets(volume),
@@ -272,7 +272,7 @@ class NodeDocument(Document, frozen=True):
             raw=raw,
             short=msgspec.json.encode(short),
             provider_id=node.spec.provider_id,
-            essence=hash(
+            digest=hash(
                 (
                     node.uid,
                     node.spec.pod_cidrs,
@@ -316,7 +316,7 @@ class PodDocument(Document, frozen=True):
         return cls(
             metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # not read here
             raw=_without_managed_fields(raw),
-            essence=_pod_fields_for_nodes(pod),
+            digest=_pod_fields_for_nodes(pod),
             node_name=pod.spec.node_name,
             config_maps=_keys(pod, references, "ConfigMap"),
             secrets=_keys(pod, references, "Secret"),
@@ -358,7 +358,7 @@ def _peer(pod: Pod) -> PodPeer:
 def _pod_fields_for_nodes(pod: Pod) -> int:
     metadata = pod.metadata
     others: list[Condition] = [c for c in pod.status.conditions if c.type not in AGENT_CONDITIONS]
-    essence = (
+    relevant_fields = (
         metadata.uid,
         metadata.labels,
         metadata.annotations,
@@ -368,4 +368,4 @@ def _pod_fields_for_nodes(pod: Pod) -> int:
         pod.spec,
         [(c.type, c.status) for c in others],
     )
-    return hash(msgspec.msgpack.encode(essence))
+    return hash(msgspec.msgpack.encode(relevant_fields))

@@ -335,7 +335,7 @@ class Feeds:
             return self._mark_for_own_node
 
         def shared(old: Document | None, new: Document | None) -> None:
-            if old is not None and new is not None and old.essence == new.essence:
+            if old is not None and new is not None and old.digest == new.digest:
                 return
             self._pending_broadcast[kind, (new or old).key] = None  # type: ignore[union-attr]
             if len(self._feeds) <= FEW_NODES:
@@ -393,7 +393,7 @@ class Feeds:
                 feed.mark(marks)
 
     def _pod_changed(self, old: PodDocument | None, new: PodDocument | None) -> None:
-        if old is not None and new is not None and old.essence == new.essence and old.node_name == new.node_name:
+        if old is not None and new is not None and old.digest == new.digest and old.node_name == new.node_name:
             return
         for pod in (old, new):
             if pod is not None and pod.node_name:
@@ -465,7 +465,7 @@ class Feed:
         self._takes_packed = takes_packed
         self._parts: deque[Part] = deque()  # shared state that is waiting to be sent
         self._marks: dict[Mark, None] = {}
-        # The UID and essence (a digest of the relevant fields) last sent.
+        # The UID and digest of each object as it was last sent.
         self._sent: dict[Mark, tuple[str, int]] = {}
         self._synced = False
 
@@ -524,7 +524,7 @@ class Feed:
                 return None
             del self._sent[mark]
             return deleted(kind, key, last_sent[0])
-        state = (current.uid, current.essence)
+        state = (current.uid, current.digest)
         if last_sent == state:
             return None
         self._sent[mark] = state

@@ -29,17 +29,19 @@ log = logging.getLogger(__name__)
 
 FORGET_AFTER_S = 3600.0  # of silence, for a node that has no Node object
 TICK_S: Final = 0.25  # how precisely a stall of this member is detected
-STALL_S: Final = 1.0  # without a tick: as long as a heartbeat's period, so that one may have been missed
-DEAF_S: Final = 4.0  # without a heartbeat from any node; two missed heartbeats of the only one are no sign yet
+STALL_S: Final = 1.0  # a longer gap between ticks counts as a stall, because a heartbeat may have been missed
+# This long without any node's heartbeat suggests a fault of this member. In a cluster with one node, two missed
+# heartbeats are not enough evidence.
+DEAF_S: Final = 4.0
 
 
 @dataclass(slots=True)
 class _Relay:
-    """When a follower last sent anything, and for how long its silence excuses its nodes."""
+    """The time of a follower's last message, and how long its silence is not counted against its nodes."""
 
     heard: float
     patience_s: float
-    resumed: float = -math.inf  # after its last stall
+    resumed: float = -math.inf  # when the follower's last stall ended
 
     def listening_since(self, now: float) -> float:
         return min(now, self.heard + self.patience_s) if now - self.heard > STALL_S else self.resumed
@@ -55,10 +57,10 @@ class Heartbeats:
         self._listening_since = -math.inf
         self._tick: float | None = None  # None: stalls of this member are not watched for
         self._relays: dict[str, _Relay] = {}  # by the follower's name
-        self._followers: dict[str, str] = {}  # through which each node was last heard
+        self._followers: dict[str, str] = {}  # by node: the follower that relayed its last heartbeat
 
     def relayed(self, follower: str, patience_s: float) -> None:
-        """A follower that serves sessions was heard from just now."""
+        """Record a message from a follower that serves sessions."""
         now, before = self._clock.monotonic(), self._relays.get(follower)
         self._relays[follower] = _Relay(now, patience_s, before.listening_since(now) if before else -math.inf)
 

@@ -19,7 +19,7 @@ from steersman_common.networkpolicies import Group, ParsedNetworkPolicy
 KINDS: Final = (NetworkPolicyDocument.KIND, PodPeerDocument.KIND)
 
 Mark = tuple[str, str]  # kind, key
-Notify = Callable[[Iterable[str], list[Mark]], None]  # nodes, and what may have changed for them
+Notify = Callable[[Iterable[str], list[Mark]], None]  # takes nodes, and the objects that may have changed for them
 
 
 class PolicyScope:
@@ -115,7 +115,7 @@ class PolicyScope:
             self._notify(nodes, [(PodPeerDocument.KIND, key)])
 
     def _policy_changed(self, old: NetworkPolicyDocument | None, new: NetworkPolicyDocument | None) -> None:
-        if old is not None and new is not None and old.essence == new.essence:
+        if old is not None and new is not None and old.digest == new.digest:
             return
         key, namespace = (new or old).key, (new or old).namespace  # type: ignore[union-attr]
         if old is not None:

@@ -147,7 +147,7 @@ class StatusWriter:
         written: list[_Intent] = []
         time_slice = TimeSlice()
         for intent in batch:
-            await time_slice.over()
+            await time_slice.yield_if_due()
             try:
                 write = intent.build()
             except ApiError as error:

@@ -60,7 +60,7 @@ CATCH_UP_S: Final = 5.0  # how long a new session waits for this member's caches
 
 
 class Cluster(Protocol):
-    """What the session service needs to know about the other members."""
+    """The addresses of the other members, and channels to them."""
 
     def leader_address(self) -> str:
         """The gRPC address of the member that leads; "" when none is known, or it is this one."""
@@ -256,10 +256,13 @@ class SessionService:
         except ApiError as error:  # the leader is not ready yet, has just failed, or runs an older release
             log.debug("cannot relay sessions to the leader: %s", error)
 
-    # --- what the servicers share ---
+    # --- helpers for the servicers ---
 
     def term(self) -> _Term:
-        """The leader's part. Raises ApiError on a member that does not lead (or does not serve sessions yet)."""
+        """Return the state of the current leadership term.
+
+        Raises ApiError on a follower, or before sessions are served.
+        """
         if self._term is None:
             raise unavailable(NOT_LEADING)
         return self._term
@@ -269,14 +272,14 @@ class SessionService:
         return self._term is not None
 
     def gateway(self) -> Gateway:
-        """Raises ApiError on a member that serves no sessions."""
+        """Return the gateway. Raises ApiError if this member serves no sessions."""
         if self._gateway.current is None:
             raise unavailable(NOT_LEADING)
         return self._gateway.current
 
     @property
     def member_to_ask(self) -> str:
-        """For an agent that is refused: the leader's address, unless this member serves sessions itself."""
+        """Return the leader's address for a refused agent to try, or "" if this member serves sessions itself."""
         return "" if self._serves_sessions else self._cluster.leader_address()
 
     @property
@@ -309,7 +312,7 @@ class SessionService:
         return response
 
     def caller(self, context: Any) -> Caller:
-        """The caller. Raises ApiError for a call that claims to be forwarded and is not."""
+        """Return the caller. Raises ApiError if the call falsely claims to be forwarded."""
         return self._callers.caller(context)
 
     async def admitted(self, context: Any) -> Caller:

@@ -33,7 +33,7 @@ class _Entry:
 
     number: int
     uid: str
-    essence: int | None  # None if the object was deleted
+    digest: int | None  # None if the object was deleted
     event: bytes
 
 
@@ -74,20 +74,20 @@ class SharedState:
     def note(self, mark: Mark, current: Document | None) -> bool:
         """Record an object's current state, or its deletion if None. Return whether nodes need an update."""
         old = self._entries.get(mark)
-        known = old is not None and old.essence is not None
+        known = old is not None and old.digest is not None
         if current is None:
             if old is None or not known:
                 return False
-            uid, essence = old.uid, None
+            uid, digest = old.uid, None
         else:
-            uid, essence = current.uid, current.essence
-            if old is not None and (old.uid, old.essence) == (uid, essence):
+            uid, digest = current.uid, current.digest
+            if old is not None and (old.uid, old.digest) == (uid, digest):
                 return False
         if old is not None:
             del self._entries[mark]
             self._deletions -= not known
         self.end += 1
-        self._entries[mark] = _Entry(self.end, uid, essence, _event(mark, uid, current, known=known))
+        self._entries[mark] = _Entry(self.end, uid, digest, _event(mark, uid, current, known=known))
         self._deletions += current is None
         self._parts.clear()
         return True
@@ -107,7 +107,7 @@ class SharedState:
         for (kind, _), entry in reversed(self._entries.items()):
             if entry.number <= position:
                 return
-            if position or entry.essence is not None:
+            if position or entry.digest is not None:
                 yield kind, entry.event
 
     @property
@@ -116,7 +116,7 @@ class SharedState:
 
     def forget_deletions(self, position: int) -> None:
         """Forget the deletions up to a position that every session has reached."""
-        sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= position]
+        sent = [mark for mark, entry in self._entries.items() if entry.digest is None and entry.number <= position]
         for mark in sent:
             del self._entries[mark]
         self._deletions -= len(sent)

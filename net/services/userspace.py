@@ -1,8 +1,8 @@
 """The proxy mode `userspace`: the agent itself relays connections to Services.
 
-Every port of a Service has a listener on the bridge's address, and the table leads there instead of to the endpoints.
-The kernel's modes are faster, keep clients' addresses and go on while the agent restarts: this one is for hosts
-where they may not work.
+Each Service port has a listener on the bridge's address, and the rules route traffic to that listener. Use this mode
+only on hosts where the kernel modes do not work. They are faster, preserve the source IP, and keep working while the
+agent restarts.
 """
 
 from __future__ import annotations

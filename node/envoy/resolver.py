@@ -43,7 +43,7 @@ class Resolver:
         self._answered = asyncio.Event()
 
     def addresses(self, namespace: str, host: str) -> tuple[str, ...] | None:
-        """None: the first answer has not arrived yet."""
+        """Return a host's addresses, or None until the first DNS response. The first call starts resolving the host."""
         self._asked.add((namespace, host))
         if (namespace, host) not in self._tasks:
             self._tasks[namespace, host] = asyncio.create_task(self._follow(namespace, host), name="envoy-resolver")

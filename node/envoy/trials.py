@@ -11,8 +11,8 @@ from collections.abc import Callable, Container, Mapping
 from typing import Final, Generic, TypeVar
 
 H = TypeVar("H")
-OnRefusal = Callable[[str, str], None]  # what is refused, and why
-MAX_PENDING_OFFERS: Final = 8  # offers of a table whose answer may still come
+OnRefusal = Callable[[str, str], None]  # takes the rejected item and the reason
+MAX_PENDING_OFFERS: Final = 8  # the most unacknowledged versions that are tracked per table
 MAX_REMOVED_TABLES: Final = 100  # are remembered, because a table may return before Envoy has dropped it
 
 

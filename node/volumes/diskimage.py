@@ -56,7 +56,7 @@ class _Superblock(NamedTuple):
     ext4: bool
 
 
-def missing() -> str:
+def unsupported_reason() -> str:
     """Return why this host cannot use disk images, or "" if it can."""
     try:
         os.close(os.open(CONTROL, os.O_RDWR | os.O_CLOEXEC))

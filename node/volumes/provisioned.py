@@ -62,7 +62,7 @@ log = logging.getLogger(__name__)
 
 RETRY_S: Final = 10.0  # after a directory could not be deleted
 RESERVED_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
-# By directory name: several of its pods may begin at once.
+# One lock per directory name, because several pods of a volume may start at once.
 _volume_locks = KeyedLocks()
 
 MakeRoom = Callable[[PersistentVolume], Coroutine[Any, Any, None]]  # see `Trash.make_room`
@@ -190,7 +190,7 @@ def has_grown(volume: PersistentVolume) -> bool:
 
 
 def needs_remount(volume: PersistentVolume, notes: Path, place: Path) -> bool:
-    """Whether a volume that was set up at `place` is gone since, has failed, or was unmounted for a repair. Raises OSError."""
+    """Return whether the volume at `place` has disappeared, failed, or been unmounted for a repair. Raises OSError."""
     image = image_of(volume)
     if not image.exists():
         return not has_data(volume, notes)
@@ -244,7 +244,7 @@ def _copy_directory(volume: PersistentVolume, original: Path) -> None:
 
 
 def _make_device(volume: PersistentVolume) -> None:
-    if reason := diskimage.missing():
+    if reason := diskimage.unsupported_reason():
         raise ConfigError(
             f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {reason}'
         )
@@ -256,7 +256,7 @@ def _make_directory(volume: PersistentVolume) -> None:
     enforce = volume.metadata.annotations.get(SIZE) != WATCHED
     by_quota = enforce and quota.available(path.parent)
     if enforce and not by_quota:
-        reason = diskimage.missing()
+        reason = diskimage.unsupported_reason()
         if not reason:
             diskimage.create(image_of(volume), size_of(volume), formatted=True)
             return

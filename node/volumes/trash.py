@@ -282,7 +282,7 @@ def _new_reservation(volume: PersistentVolume) -> tuple[Path, int, int]:
     """An existing directory on a volume's disk, its device, and the bytes that a new image of the volume reserves."""
     directory = next(parent for parent in provisioned.path_of(volume).parents if parent.exists())
     formatted = not provisioned.is_block(volume)
-    has_no_image = diskimage.missing() or (formatted and quota.available(directory))
+    has_no_image = diskimage.unsupported_reason() or (formatted and quota.available(directory))
     size = 0 if has_no_image else diskimage.file_size(provisioned.size_of(volume), formatted=formatted)
     return directory, directory.stat().st_dev, size
 

@@ -314,7 +314,7 @@ class ObjectReader:
                 yield kvs[start : start + WATCH_PAGE]
                 # For in-process clients, nothing else yields to the event loop. A new leader whose caches read 100,000
                 # objects without a pause would be silent for so long that the other members would elect another leader.
-                await time_slice.over()
+                await time_slice.yield_if_due()
             if not more:
                 return
             after = kvs[-1].key
@@ -392,7 +392,7 @@ class ObjectReader:
             if not after:
                 return matching, False, 0
             size = PAGE
-            await time_slice.over()
+            await time_slice.yield_if_due()
 
     async def _select(
         self, resource: Resource, prefix: str, selection: Selection, revision: int, after: str, size: int

@@ -30,7 +30,7 @@ from control.api.context import ApiContext
 from control.api.rest import imagepaths
 from control.api.rest.imagepaths import CATALOG_PATH, LIST_PATH, RepositoryPath
 from control.identity import Caller
-from control.images.contents import Arrival, ContentError, DigestError, RegistryFullError, is_digest
+from control.images.contents import ContentError, DigestError, RegistryFullError, Upload, is_digest
 from control.images.manifests import LIMIT, ManifestError
 from control.images.names import NamedImage
 from control.images.peers import CONTENTS_PATH, COPIES_PATH
@@ -297,27 +297,27 @@ class ImageRoutes:
                 return _created(name, mounted)
             # `steer` declares the size, so that a refusal comes before the content is sent.
             declared_size = request.query.get("size", "")
-            arrival = await contents.arrival(
+            upload = await contents.start_upload(
                 int(declared_size) if declared_size.isdecimal() else request.content_length or 0
             )
             if "digest" not in request.query:
-                return _accepted(name, arrival)
+                return _accepted(name, upload)
         else:
-            existing = contents.arriving(upload_id)
+            existing = contents.find_upload(upload_id)
             if existing is None:
                 raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is unknown or has expired: start it again")
-            arrival = existing
+            upload = existing
         match request.method:
             case "GET":
-                return _accepted(name, arrival, 204)
+                return _accepted(name, upload, 204)
             case "DELETE":
-                await arrival.give_up()
+                await upload.abort()
                 return web.Response(status=204, headers=VERSION)
             case "PATCH" | "PUT" | "POST":
-                await _append_body(request, arrival)
+                await _append_body(request, upload)
                 if request.method == "PATCH":
-                    return _accepted(name, arrival)
-                digest = await arrival.finish(request.query.get("digest", ""))
+                    return _accepted(name, upload)
+                digest = await upload.finish(request.query.get("digest", ""))
                 self._registry.recent.add(scope, [digest])
                 return _created(name, digest)
         raise RegistryError(405, "UNSUPPORTED", f"method {request.method} is not allowed for uploads")
@@ -367,13 +367,13 @@ class ImageRoutes:
         return await self._contents(request, digest)
 
 
-async def _append_body(request: web.Request, arrival: Arrival) -> None:
+async def _append_body(request: web.Request, upload: Upload) -> None:
     """Append a request's body to an upload. An interrupted body ends the upload, because it is unknown how much arrived."""
     try:
         async for piece in request.content.iter_chunked(256 << 10):
-            await arrival.add(piece)
+            await upload.add(piece)
     except BaseException:
-        await arrival.give_up()
+        await upload.abort()
         raise
 
 
@@ -387,12 +387,12 @@ def _created(name: str, digest: str) -> web.Response:
     return web.Response(status=201, headers=headers)
 
 
-def _accepted(name: str, arrival: Arrival, status: int = 202) -> web.Response:
+def _accepted(name: str, upload: Upload, status: int = 202) -> web.Response:
     headers = {
         **VERSION,
-        "Location": f"/v2/{name}/blobs/uploads/{arrival.id}",
-        "Range": f"0-{max(arrival.size - 1, 0)}",
-        "Docker-Upload-Uuid": arrival.id,
+        "Location": f"/v2/{name}/blobs/uploads/{upload.id}",
+        "Range": f"0-{max(upload.size - 1, 0)}",
+        "Docker-Upload-Uuid": upload.id,
     }
     return web.Response(status=status, headers=headers)
 

@@ -73,7 +73,7 @@ class WebhooksAndPolicies:
         self._context = context
         self._client = client
         self._stored: dict[str, Document] = {}
-        self._watch: Watch | None = None  # of the configurations
+        self._watch: Watch | None = None  # watches the configurations
         self._revisions: tuple[int, ...] = ()  # the revisions of the stored configurations
         self._mutating: list[tuple[str, Document]] = []
         self._validating: list[tuple[str, Document]] = []

@@ -172,7 +172,7 @@ class _Run:
         try:
             for position in self.waiting:
                 # Yield to other tasks; if earlier plans become outdated, their preconditions fail.
-                await time_slice.over()
+                await time_slice.yield_if_due()
                 write = self._writes[position]
                 try:
                     if not alone:

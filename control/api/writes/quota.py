@@ -112,7 +112,7 @@ class QuotaAccounting:
 
 
 def _same_usage(resource: Resource, before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
-    """Whether a change clearly affects nothing that quotas count. Most changes do not, and this spares adding anything up."""
+    """Return True if a change cannot affect quota usage. This fast check skips the counting for most changes."""
     if resource.qualified not in ("pods", "services", "persistentvolumeclaims", "resourcequotas"):
         return True
     if resource.qualified == "persistentvolumeclaims" and (

@@ -65,7 +65,7 @@ class ControllerRuntime(Runtime[Key], Generic[Key, View]):
         results, turn = [], TimeSlice(self._clock)
         for key, cause in taken:
             results.append(await self._reconcile(key, cause))
-            await turn.over()
+            await turn.yield_if_due()
         return results
 
     async def _reconcile(self, key: Key, cause: int) -> Result | None:

@@ -38,7 +38,7 @@ class Zones:
     """Tracks the nodes of each zone, and when evictions from each lost node may start. Times are monotonic."""
 
     def __init__(self) -> None:
-        self._zones: dict[str, Zone] = {}  # of each node
+        self._zones: dict[str, Zone] = {}  # by node name
         self._nodes: defaultdict[Zone, set[str]] = defaultdict(set)
         self._lost: defaultdict[Zone, set[str]] = defaultdict(set)
         self._eviction_times: dict[str, float] = {}

@@ -56,8 +56,8 @@ from steersman_common.logs import fields
 log = logging.getLogger("node.runtime.images.pull")
 
 PULLS_AT_ONCE = 4
-UNREACHABLE_S = 30.0  # for so long after a registry was out of reach, its stand-ins are used without another attempt
-REPLACED_IMAGES = 200  # remembered, because running containers keep their layers on the node
+UNREACHABLE_S = 30.0  # how long stand-ins are used without retrying an unreachable registry
+REPLACED_IMAGES = 200  # replaced images to remember, because running containers keep their layers on the node
 ORIGIN_LABEL = "steersman.io/cluster-registry"
 MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
 
@@ -71,7 +71,7 @@ class Origin(Enum):
 
 
 class _Request(NamedTuple):
-    """A pull; callers that ask for the same share it."""
+    """Identifies a pull. Callers with equal requests share one pull."""
 
     reference: Reference
     auths: tuple[RegistryAuth, ...]
@@ -150,7 +150,10 @@ class Images:
     # --- local images ---
 
     async def load(self) -> None:
-        """Read containerd's images. Those that are not whole, or not unpacked, are left out: a pull repairs them."""
+        """Load the images from containerd.
+
+        Images that are incomplete or not unpacked are skipped, and a later pull repairs them.
+        """
         response = await self._client.images.List(
             images_pb2.ListImagesRequest(), metadata=self._client.metadata, timeout=30
         )
@@ -224,7 +227,7 @@ class Images:
         return list(self._known.values())
 
     def forget(self, name: str) -> None:
-        """Stop assuming that an image is here."""
+        """Remove an image from the in-memory list of present images."""
         self._known.pop(name, None)
         self._origins.pop(name, None)
 

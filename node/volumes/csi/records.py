@@ -26,7 +26,7 @@ Step = Literal["", "begun", "done"]  # "": not called, or rejected; "begun": the
 
 
 class Target(Struct):
-    """Where a pod has a volume; `ready` when it can be used there."""
+    """The path at which a volume is published for a pod. `ready` means that the pod can use it."""
 
     path: str
     published: Step = ""
@@ -35,7 +35,7 @@ class Target(Struct):
 
 
 class VolumeRecord(Struct):
-    """`staging` is the directory that it is staged in; `targets` are by the pods' uids."""
+    """The state of a CSI volume on this node. `staging` is its staging directory, and `targets` is keyed by pod UID."""
 
     driver: str
     handle: str

@@ -221,7 +221,7 @@ def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk
 def test_directories_of_before_images_go_on(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     use = disk.use("64Ki")
     with monkeypatch.context() as patched:
-        patched.setattr(diskimage, "missing", lambda: "no loop devices")
+        patched.setattr(diskimage, "unsupported_reason", lambda: "no loop devices")
         place = disk.plugin.set_up(use)
     (place / "row").write_bytes(b"x" * 100_000)
     assert disk.plugin.set_up(use) == place

@@ -14,7 +14,7 @@ async def test_of_all_who_have_much_to_do_one_works_in_each_turn() -> None:
         for _ in range(4):
             clock.advance(SLICE_S)
             worked.append((turns, name))
-            await turn.over()
+            await turn.yield_if_due()
 
     tasks = [asyncio.ensure_future(work(name)) for name in "abc"]
     cancelled = asyncio.ensure_future(work("gone"))
@@ -31,6 +31,6 @@ async def test_of_all_who_have_much_to_do_one_works_in_each_turn() -> None:
 async def test_short_work_is_not_interrupted() -> None:
     turn = TimeSlice(ManualClock())
     others = asyncio.ensure_future(asyncio.sleep(0))
-    await turn.over()
+    await turn.yield_if_due()
     assert not others.done()
     await others

@@ -15,12 +15,12 @@ _PACKAGES: Final = {  # by API group; the default is the group's name without .k
     "flowcontrol.apiserver.k8s.io": "flowcontrol",
     "rbac.authorization.k8s.io": "rbac",
 }
-_META_GROUPS: Final = ("", "meta.k8s.io")  # under which Status, PartialObjectMetadata and their like are sent
+_META_GROUPS: Final = ("", "meta.k8s.io")  # the groups of Status, PartialObjectMetadata and similar kinds
 
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """One field: its JSON name ("-": inline), its type, and whether it is a "list" or a "map" of that."""
+    """A protobuf field. `name` is its JSON name, or "-" if it is inlined. `many` is "list", "map" or empty."""
 
     name: str
     type: str
@@ -55,7 +55,7 @@ def message_of(api_version: str, kind: str) -> str | None:
     group, _, version = api_version.rpartition("/")
     package = _PACKAGES.get(group, group.removesuffix(".k8s.io"))
     names = [f"{package}.{version}.{kind}"]
-    if group in _META_GROUPS or kind == "DeleteOptions":  # which every group has
+    if group in _META_GROUPS or kind == "DeleteOptions":  # every group has DeleteOptions
         names.append(f"meta.v1.{kind}")
     return next((name for name in names if name in messages()), None)
 

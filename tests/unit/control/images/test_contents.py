@@ -17,9 +17,9 @@ def contents(folder, limit=1 << 20):
 
 
 async def put(into, data, digest=""):
-    arrival = await into.arrival()
-    await arrival.add(data)
-    return await arrival.finish(digest)
+    upload = await into.start_upload()
+    await upload.add(data)
+    return await upload.finish(digest)
 
 
 async def test_contents_are_there_for_the_next_member_too(tmp_path):
@@ -41,17 +41,17 @@ async def test_a_full_registry_refuses_before_and_while_contents_come(tmp_path):
     into = contents(tmp_path, limit=10)
     await put(into, b"12345678")
     with pytest.raises(RegistryFullError, match="steer image remove"):
-        await into.arrival(5)
-    arrival = await into.arrival()
+        await into.start_upload(5)
+    upload = await into.start_upload()
     with pytest.raises(RegistryFullError):
-        await arrival.add(b"12345")
-    await arrival.give_up()
+        await upload.add(b"12345")
+    await upload.abort()
 
 
 async def test_the_disk_keeps_room_for_the_log(tmp_path, monkeypatch):
     monkeypatch.setattr(module, "RESERVE", 1 << 60)
     with pytest.raises(RegistryFullError, match="reserved for the Raft log"):
-        await contents(tmp_path).arrival(1)
+        await contents(tmp_path).start_upload(1)
 
 
 async def test_only_old_contents_without_a_name_are_swept(tmp_path):
@@ -66,7 +66,7 @@ async def test_only_old_contents_without_a_name_are_swept(tmp_path):
 async def test_an_abandoned_upload_is_discarded_and_a_slow_one_is_kept(tmp_path):
     clock = ManualClock()
     store = Contents(tmp_path, 100, clock, SystemEntropy())
-    abandoned, slow = await store.arrival(), await store.arrival()
+    abandoned, slow = await store.start_upload(), await store.start_upload()
     await abandoned.add(b"x" * 90)
     for _ in range(2):
         await slow.add(b"y")

@@ -22,6 +22,6 @@ def test_other_nodes_are_sent_new_keys_but_not_the_rest_of_the_message() -> None
     plain = NodeDocument.decode(b'{"metadata": {"name": "a"}}')
     encrypting = reported(plain, str(KEYS))
     assert published_keys(Node.decode(encrypting.for_nodes)) == KEYS
-    assert reported(encrypting, str(KEYS._replace(generation=5))).essence != encrypting.essence
-    assert reported(encrypting, f"{KEYS}; the rotation is blocked").essence == encrypting.essence
-    assert reported(encrypting).essence == plain.essence
+    assert reported(encrypting, str(KEYS._replace(generation=5))).digest != encrypting.digest
+    assert reported(encrypting, f"{KEYS}; the rotation is blocked").digest == encrypting.digest
+    assert reported(encrypting).digest == plain.digest

@@ -35,7 +35,7 @@ def made_for_a_claim(path: Path, policy: str = "Delete", **annotations: str) -> 
 
 @pytest.fixture(autouse=True)
 def _only_directories(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(diskimage, "missing", lambda: "no loop devices")
+    monkeypatch.setattr(diskimage, "unsupported_reason", lambda: "no loop devices")
     monkeypatch.setattr(quota, "available", lambda _: False)
 
 
