@@ -13,7 +13,7 @@ history again; only when that is compacted too does the watch end with Expired.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
 from contextlib import aclosing
 from typing import Any, NamedTuple
 
@@ -44,6 +44,10 @@ ADDED, MODIFIED, DELETED, BOOKMARK = (
 # short-lived, because a message may be large.
 CACHED_MESSAGES, CACHED_S = 8, 0.1
 
+# A response ends once it has this size. A client then decodes one response while the next is sent, and a backlog does
+# not exceed its message limit.
+RESPONSE_BYTES = 256 << 10
+
 
 class WatchReader:
     """The watch method of `Objects`."""
@@ -65,7 +69,8 @@ class WatchReader:
         async with aclosing(stream):
             async for batch in stream:
                 if batch.changes or batch.initial is not None or request.bookmarks:
-                    yield _response(resource, batch, tables) if tables is not None else self._response(resource, batch)
+                    for part in _split(batch):
+                        yield self._response(resource, part) if tables is None else _response(resource, part, tables)
 
     def _response(self, resource: Resource, batch: Batch) -> pb.WatchResponse:
         """Like the function `_response`, but watchers that get the same batch at about the same time share one message,
@@ -245,6 +250,20 @@ def _as_selected(event: Event, selection: Selection) -> Change | None:
         assert previous is not None
         value = restamped(previous.value, event.revision)
     return Change(kind, event.key, value, event.revision, event.cause)
+
+
+def _split(batch: Batch) -> Iterator[Batch]:
+    """Split a batch into parts of about RESPONSE_BYTES. The changes of one revision stay together."""
+    changes, start, size = batch.changes, 0, 0
+    for index, change in enumerate(changes):
+        if size >= RESPONSE_BYTES and change.revision != changes[index - 1].revision:
+            if batch.initial is None:
+                yield Batch(changes[start:index], changes[index - 1].revision)
+            else:
+                yield Batch(changes[start:index], batch.revision, initial=False)
+            start, size = index, 0
+        size += len(change.value)
+    yield batch._replace(changes=changes[start:]) if start else batch
 
 
 def _response(resource: Resource, batch: Batch, tables: ObjectReader | None) -> pb.WatchResponse:
