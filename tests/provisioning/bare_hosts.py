@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from lab import cgroups, cluster, hosts, network, registry_images
@@ -53,9 +54,8 @@ rm "$layer/root/usr/sbin/policy-rc.d"
 """
 
 
-def packages_layer() -> Path:
-    """What `PACKAGES` add to this machine's root; installed when this machine's packages have changed since the last
-    time.
+def packages_layer(extra: Sequence[str] = ()) -> Path:
+    """What `PACKAGES` and `extra` add to this machine's root; installed again when this machine's packages change.
 
     Raises:
         LabError: with the end of what apt said.
@@ -65,19 +65,19 @@ def packages_layer() -> Path:
         fcntl.flock(lock, fcntl.LOCK_EX)  # of two labs raised at the same time one installs, and the other waits for it
         fcntl.lockf(packages, fcntl.LOCK_EX)  # the layers below must not change: others install before or after
         state = Path("/var/lib/dpkg/status").read_bytes() + " ".join(PACKAGES).encode()
-        layer = LAYERS / hashlib.sha256(state).hexdigest()[:16]
+        layer = LAYERS.with_name("-".join((LAYERS.name, *extra))) / hashlib.sha256(state).hexdigest()[:16]
         if not layer.exists():
-            shutil.rmtree(LAYERS, ignore_errors=True)
-            _install(layer)
+            shutil.rmtree(layer.parent, ignore_errors=True)
+            _install(layer, (*PACKAGES, *extra))
     return layer
 
 
-def _install(layer: Path) -> None:
+def _install(layer: Path, packages: Sequence[str]) -> None:
     """Make the layer; it appears when it is complete. Raises LabError."""
-    making = LAYERS / f"making-{os.getpid()}"
+    making = layer.parent / f"making-{os.getpid()}"
     for name in ("written", "work", "root"):
         (making / name).mkdir(parents=True)
-    argv = ["unshare", "--mount", "--propagation", "private", "sh", "-c", INSTALL, "sh", str(making), *PACKAGES]
+    argv = ["unshare", "--mount", "--propagation", "private", "sh", "-c", INSTALL, "sh", str(making), *packages]
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise LabError(f"packages for bare hosts could not be installed: {(done.stdout + done.stderr)[-2000:]}")
@@ -86,6 +86,8 @@ def _install(layer: Path) -> None:
     wants.mkdir(parents=True)
     os.setxattr(wants, "trusted.overlay.opaque", b"y")  # what is enabled on this machine is not on that one
     (wants / "ssh.service").symlink_to("/lib/systemd/system/ssh.service")
+    for unit in ("systemd-udevd", "systemd-udev-trigger"):  # the devices in /sys are this machine's
+        (wants.parent / f"{unit}.service").symlink_to("/dev/null")
     (making / "written").rename(layer)
     shutil.rmtree(making)
 
@@ -98,9 +100,9 @@ class BareLab:
         self.key = topology.directory / "ssh" / "key"
         self.mirror = f"http://{REGISTRY_ADDRESS}:{REGISTRY_PORT}"
 
-    def up(self) -> None:
+    def up(self, extra_packages: Sequence[str] = ()) -> None:
         """Make the segment, fill the registry and boot every host. Raises LabError."""
-        layer = packages_layer()
+        layer = packages_layer(extra_packages)
         topology = self.topology
         self.key.parent.mkdir(parents=True, mode=0o700)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(self.key)], check=True)

@@ -30,7 +30,7 @@ def site(request: pytest.FixtureRequest, release: None, tmp_path_factory: pytest
     made.lab.down()
     claim = Claim(made.topology.name)
     try:
-        made.lab.up()
+        made.lab.up(getattr(request.module, "PACKAGES", ()))
         yield made
     finally:
         made.lab.down()
