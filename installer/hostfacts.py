@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 ARP_WAIT_S = 0.5  # a local network answers within milliseconds
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")
+PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 FOUNDING_COMMENT = "# The cluster is being created. The installer replaces this flag when the member is ready."
 
 

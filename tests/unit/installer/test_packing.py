@@ -1,5 +1,6 @@
 """Releases get the dependencies of the lock file."""
 
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,12 @@ from installer.packing import Platform
 def test_the_lock_file_names_every_installed_dependency_with_hashes():
     packing.check_locked()
     assert all(Platform.native().locked().values())
+
+
+def test_a_release_can_be_built_for_every_python_that_setup_looks_for():
+    versions = set(re.findall(r"python(3\.\d+)", (Path(__file__).parents[3] / "scripts/setup").read_text()))
+    assert "3.15" in versions
+    assert versions == set(packing.PYTHONS)
 
 
 def test_markers_are_evaluated_for_the_target(tmp_path):

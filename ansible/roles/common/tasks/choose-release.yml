@@ -15,7 +15,7 @@
 - name: Check that the host has a supported Python, or can get one
   ansible.builtin.assert:
     that: common_look.pythons | length > 0 or common_look.uses_dnf
-    fail_msg: "{{ inventory_hostname }}: it has no Python 3.11 to 3.14 in /usr/bin: install one, or upgrade the system"
+    fail_msg: "{{ inventory_hostname }}: it has no Python 3.11 to 3.15 in /usr/bin: install one, or upgrade the system"
     quiet: true
 
 - name: Choose the host's Python
