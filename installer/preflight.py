@@ -16,8 +16,8 @@ from control.config import ConfigError
 from installer import hostfacts, services, system, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
+from node.checks import envoy, ports, runtime
 from node.checks import host as host_checks
-from node.checks import ports, runtime
 from node.checks import system as system_checks
 from node.checks.servers import NODE, Server
 from node.pods.checkpoint import NetworkRecord
@@ -140,6 +140,8 @@ def _node_findings(host: Host, agent: Flags, ranges: Flags) -> Iterator[Finding]
         finding for finding in findings if "inotify" not in finding.message
     )  # the installer raises those limits
     yield from runtime.judge(runtime.read(), machine)
+    if not agent.get("--envoy-path"):
+        yield from envoy.check()
     missing = system.missing_programs(runs_pods=True)
     if missing and not debian.can_install():
         yield error(

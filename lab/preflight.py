@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import Final
 
 from lab.topology import SEGMENT, STATE_ROOT, UPLINK_NETWORK, LabError, Topology
-from node.checks import addresses, host, kernel, limits, resolver, runtime, system
+from node.checks import addresses, envoy, host, kernel, limits, resolver, runtime, system
 from node.checks.addresses import Range, Route
 from steersman.clock import SystemClock
 from steersman_cli.machine import packages
@@ -41,6 +41,7 @@ def findings(topology: Topology, *, running: bool = False) -> list[Finding]:
     results = [
         *host.check(machine, STATE_ROOT, STATE_ROOT, SystemClock(), has_peers=False),
         *limits.judge_memory(limits.read_memory(), machine, NODE_BYTES if running else needed, smaller),
+        *envoy.check(),
         _programs(topology),
         *runtime.judge(runtime.read(), machine),
     ]

@@ -12,7 +12,20 @@ import msgspec
 
 from net.dns import resolvconf
 from node import listenoptions
-from node.checks import addresses, clock, firewall, host, limits, ports, processes, resolver, runtime, storage, system
+from node.checks import (
+    addresses,
+    clock,
+    envoy,
+    firewall,
+    host,
+    limits,
+    ports,
+    processes,
+    resolver,
+    runtime,
+    storage,
+    system,
+)
 from node.checks.system import read_text
 from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
 from node.pods.checkpoint import NetworkRecord
@@ -107,6 +120,7 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
         findings = [
             *host.check(machine, agent.data_directory, runtime.images_directory(), time, has_peers=True),
             *runtime.judge(runtime.read(), machine),
+            *(() if agent.flag("--envoy-path", "") else envoy.check()),
             *_check_network(agent, machine),
             *_check_certificate(agent, time),
         ]

@@ -20,13 +20,13 @@ import msgspec
 from msgspec.structs import replace
 
 from net.view import OpenPort
-from node.envoy.owners import WarnOwner, ignore_warning
+from node.envoy.owners import WarnOwner, ignore_warning, references
 from node.envoy.process import EnvoyProcess
 from node.envoy.program import bundled_envoy
 from node.host.isolation import Sleep
 from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
-from steersman.types.proxy import PORTS, ProxyPorts, Route
+from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts, Route
 
 if TYPE_CHECKING:
     from node.envoy.mesh import Member
@@ -35,6 +35,7 @@ log = logging.getLogger(__name__)
 
 BATCH_WINDOW_S: Final = 0.005  # changes that arrive together are batched
 LISTENER_POLL_S: Final = 0.2  # until Envoy is asked again whether it listens on a new port
+REPEAT_WARNING_S: Final = 1800.0  # events expire after an hour
 CHECK_PERIOD_S: Final = 5.0  # how often Envoy is checked
 
 RecordEvent = Callable[[str, str], None]  # reason and message of an event about the node
@@ -53,6 +54,7 @@ class EnvoyManager:
         on_mesh: is called when that changed.
         open_ports: the ports of Ingresses and Gateways on which Envoy listens; the host's firewall is opened for them.
         on_ports: is called when those changed.
+        start_error: why Envoy could not be started, or "".
         rejection: returns why Envoy rejected a route, or "".
     """
 
@@ -79,6 +81,8 @@ class EnvoyManager:
         self._sleep = sleep
         self._outdated = asyncio.Event()
         self._problem = ""
+        self.start_error = ""
+        self._warned_at: dict[str, float] = {}  # by the UID of an Ingress or route
         self.rejection: Callable[[Route], str] = lambda _route: ""
         self.member: Callable[[], Member | None] = _do_nothing
         self.on_mesh: Callable[[], None] = _do_nothing
@@ -166,7 +170,7 @@ class EnvoyManager:
         while True:
             try:
                 if self.process.pid:
-                    self._problem = ""
+                    self._problem = self.start_error = ""
                 else:
                     self._joined(False)
                     self._set_open_ports(frozenset())
@@ -190,7 +194,19 @@ class EnvoyManager:
                     )
             except OSError as error:
                 self._report_problem("ProxyMissing", str(error))
+                if not self.process.pid:
+                    self.start_error = str(error)
+                    self._warn_owners()
             await self._sleep(CHECK_PERIOD_S)
+
+    def _warn_owners(self) -> None:
+        """Record the start error on each Ingress and route, because their authors may not see the Node's events."""
+        now = self._clock.monotonic()
+        self._warned_at = {uid: at for uid, at in self._warned_at.items() if now - at < REPEAT_WARNING_S}
+        hosts = self._assignments.objects[ProxyHost.KIND].values()
+        for owner in references(route for host in hosts for route in host.routes if route.uid not in self._warned_at):
+            self._warned_at[owner["uid"]] = now
+            self._warn_owner(owner, "ProxyMissing", f"{self._node}: {self.start_error}")
 
     async def _follow_listeners(self) -> None:
         """Keep `open_ports` current. A port counts only once Envoy has it: another server of the host may hold it."""

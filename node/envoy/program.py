@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import hashlib
 import importlib.util
+import platform
+import re
+import subprocess
 from functools import lru_cache
 from pathlib import Path
 from typing import Final
@@ -17,6 +20,37 @@ SHA256: Final = (
     "1d64506e25c1844f146162ddb2ece7010fa4e784faddb40a079021491f1f03cc",  # x86_64
     "b9d6d1e06dd5838a3506de9f4deebad3de9a2ce6cadb87cd76222ca286213baf",  # aarch64
 )
+ADDRESS_BITS: Final = 48  # that TCMalloc assumes in Envoy's arm64 build
+MEMORY_MAP: Final = Path("/proc/self/maps")
+KERNEL_FIX: Final = (
+    "boot a kernel with CONFIG_ARM64_VA_BITS_48, such as Debian's own, or start the agent with --envoy-path and an "
+    "Envoy that was built with --define tcmalloc=gperftools"
+)
+
+
+class UnsupportedKernelError(OSError):
+    """The bundled Envoy cannot run on this kernel."""
+
+    def __init__(self, bits: int) -> None:
+        self.problem = (
+            f"Ingresses, Gateways and the mesh are not served on this node: Envoy needs {ADDRESS_BITS} virtual address "
+            f"bits, but the kernel has {bits}, as on Raspberry Pi OS"
+        )
+        super().__init__(f"{self.problem}. To fix it, {KERNEL_FIX}")
+
+
+def reduced_address_bits() -> int | None:
+    """The size of an arm64 kernel's address space, if it is smaller than Envoy assumes. The stack is at its top."""
+    if platform.machine() != "aarch64":
+        return None
+    stack = re.search(r"^(\w+)-.* \[stack]$", MEMORY_MAP.read_text(errors="replace"), re.MULTILINE)
+    bits = int(stack[1], 16).bit_length() if stack else ADDRESS_BITS
+    return bits if bits < ADDRESS_BITS else None
+
+
+@lru_cache(maxsize=1)
+def _starts(program: Path) -> bool:
+    return subprocess.run([program, "--version"], capture_output=True, check=False).returncode == 0
 
 
 def bundled_envoy() -> Path:
@@ -29,6 +63,8 @@ def bundled_envoy() -> Path:
         if program.exists():
             digest = _sha256(program, program.stat().st_ctime_ns)
             if digest in SHA256:
+                if (bits := reduced_address_bits()) and not _starts(program):
+                    raise UnsupportedKernelError(bits)
                 return program
             problem = f"{program} is not the program of {REQUIREMENT} (its SHA-256 is {digest})"
     raise OSError(

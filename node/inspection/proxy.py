@@ -108,7 +108,9 @@ async def _port_problem(number: int, envoy: EnvoyManager, *, name_programs: bool
     holder = ports.holder(await asyncio.to_thread(ports.read, [number]), ports.Port("", number, ""))
     if holder is not None and holder.pid and holder.pid != envoy.process.pid:
         return f"port {number} is in use by {ports.describe(holder) if name_programs else 'another program'}", True
-    return f"Envoy does not listen on port {number}" if envoy.process.pid else "Envoy is not running", False
+    if not envoy.process.pid:
+        return envoy.start_error or "Envoy is not running", False
+    return f"Envoy does not listen on port {number}", False
 
 
 def _domains(host: str) -> Iterator[str]:
