@@ -27,6 +27,7 @@ from control.ingress.gatewayobjects import GatewayObjects, Lookup
 from control.ingress.gatewayservices import GatewayServices
 from control.ingress.ingressclass import served
 from control.ingress.ledger import Ledger, LedgerStore
+from control.ingress.metrics import CertificateMetrics
 from control.ingress.nginx import globalsettings
 from control.ingress.nginx.values import SETTINGS_KEY
 from control.ingress.ownership import Ownership, reservations
@@ -114,6 +115,7 @@ class IngressController:
         self._gateways = GatewayObjects(client, self._changed.set, sleep)
         self._lookup = Lookup(feeds)
         self._secret = partial(self._lookup, "Secret")
+        self._certificate_metrics = CertificateMetrics(self._secret)
         self._issuer = (
             Issuer(acme, client, clock, self._secret, self._node_addresses, self._changed.set) if acme else None
         )
@@ -168,11 +170,14 @@ class IngressController:
             await self._gateways.synced.wait()
             await self._feeds.synced()
             self._ledger = self._ledger or await self._ledger_store.load()
-            while True:
-                self._changed.clear()
-                await self._update()
-                await self._changed.wait()
-                await self._sleep(DEBOUNCE_S)
+            try:
+                while True:
+                    self._changed.clear()
+                    await self._update()
+                    await self._changed.wait()
+                    await self._sleep(DEBOUNCE_S)
+            finally:
+                self._certificate_metrics.update(())  # a former leader would not see renewals
 
     async def _update(self) -> None:
         """Decide what is served, send it to the nodes, and report it on the objects."""
@@ -204,6 +209,7 @@ class IngressController:
             tables, ports = self._issuer.add_routes(tables, ports)
         ports = assembly.with_client_settings(ports, settings.clients)
         self._publish(tables, ports, assembly.hosts(tables, ownership, reserved, gateways.isolated))
+        self._certificate_metrics.update(ports)
         self._record([*reports.warnings(translated, gateways, ownership, reach), *self._settings_warnings(settings)])
         assignment = gateways.assignment
         self._ledger = Ledger(ownership.seniority, assignment.users, frozenset(reach.legacy), assignment.proxy_ports)

@@ -152,6 +152,18 @@ groups:
             The certificate should have been renewed at half of its lifetime. Check the log on that host for the renewal error.
             When the certificate expires, the host loses its connection to the cluster.
 
+      # Renewal is due when a third of the lifetime is left, so a short-lived certificate alerts only after that.
+      - alert: SteersmanIngressCertificateExpiring
+        expr: |
+          max by (namespace, secret) (steersman_ingress_certificate_expiration_seconds) - time()
+          < clamp_max(max by (namespace, secret) (steersman_ingress_certificate_lifetime_seconds) / 4, 21 * 86400)
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate in Secret {{ $labels.namespace }}/{{ $labels.secret }} expires in {{ $value | humanizeDuration }}"
+          description: >-
+            An Ingress or Gateway serves this certificate, and clients will reject it when it expires. If it is renewed
+            automatically, look for the error with `steer events -n {{ $labels.namespace }}`. Otherwise replace it.
+
       - alert: SteersmanAuthorityExpiring
         expr: min(steersman_certificate_expiration_seconds{certificate="ca"}) - time() < 180 * 86400
         labels: {severity: warning}

@@ -146,6 +146,20 @@ CASES: dict[str, Case] = {
         0,
         'instance="n"',
     ),
+    "SteersmanIngressCertificateExpiring": Case(
+        {
+            'steersman_ingress_certificate_expiration_seconds{namespace="a",secret="tls"}': f"{20 * DAY}x99",
+            'steersman_ingress_certificate_lifetime_seconds{namespace="a",secret="tls"}': f"{90 * DAY}x99",
+        },
+        {
+            'steersman_ingress_certificate_expiration_seconds{secret="short"}': f"{2 * DAY}x99",
+            'steersman_ingress_certificate_lifetime_seconds{secret="short"}': f"{6 * DAY}x99",
+            'steersman_ingress_certificate_expiration_seconds{secret="long"}': f"{22 * DAY}x99",
+            'steersman_ingress_certificate_lifetime_seconds{secret="long"}': f"{365 * DAY}x99",
+        },
+        0,
+        'namespace="a",secret="tls"',
+    ),
     "SteersmanAuthorityExpiring": Case(
         {'steersman_certificate_expiration_seconds{certificate="ca"}': f"{100 * DAY}x99"},
         {'steersman_certificate_expiration_seconds{certificate="ca"}': f"{1000 * DAY}x99"},

@@ -9,7 +9,10 @@ from typing import Any
 
 import pytest
 import yaml
+from cryptography import x509
+from prometheus_client import REGISTRY
 
+from control.ca.certificates import CertificateAuthority
 from control.ingress import ledger
 from control.ingress.controller import IngressController
 from control.sessions.feed import Feed
@@ -104,6 +107,26 @@ async def test_nodes_get_hosts_ports_and_certificates_and_an_ingress_gets_its_ad
     assert route.backends[0].service == "default/web"
     assert [port.number for port in ProxyPorts.decode(node.objects["ProxyPorts//ports"]).ports] == [80, 443]
     await comes(lambda: reached_at(plane, "a"), [{"ip": "192.0.2.1"}])
+
+
+@pytest.mark.parametrize("end", ["deletion", "lost leadership"])
+async def test_the_expiry_of_a_certificate_is_exported_while_it_is_served(plane: Plane, end: str) -> None:
+    def expiry() -> float | None:
+        labels = {"namespace": "default", "secret": "cert"}
+        return REGISTRY.get_sample_value("steersman_ingress_certificate_expiration_seconds", labels)
+
+    authority, _ = CertificateAuthority.create(plane.clock, "test")
+    await plane.create("Secret", "cert", stringData={"tls.crt": "not a certificate"})
+    await make(plane, "a")
+    for pem in (authority.issue_member("a", ["a.example"]).certificate, authority.certificate_pem):
+        await plane.client.patch("secrets", "cert", {"stringData": {"tls.crt": pem.decode()}}, "default")
+        expected = x509.load_pem_x509_certificate(pem).not_valid_after_utc.timestamp()
+        await plane.until(lambda expected=expected: expiry() == expected)
+    if end == "deletion":
+        await plane.client.delete("ingresses", "a", "default")
+    else:
+        plane.tasks[-1].cancel()
+    await plane.until(lambda: expiry() is None)
 
 
 async def test_another_ingress_leaves_the_hosts_of_the_first_alone(plane: Plane) -> None:
