@@ -104,6 +104,8 @@ spec:
             - {name: GF_SECURITY_ADMIN_PASSWORD, valueFrom: {secretKeyRef: {name: grafana, key: password}}}
             - {name: GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH, value: /etc/grafana/dashboards/steersman/cluster.json}
             - {name: GF_ANALYTICS_REPORTING_ENABLED, value: "false"}
+            # Grafana 13.2 would replace its Prometheus plug-in at start, and lose it if the download fails.
+            - {name: GF_PLUGINS_PREINSTALL_AUTO_UPDATE, value: "false"}
           ports: [{name: http, containerPort: 3000}]
           readinessProbe: {httpGet: {path: /api/health, port: http}, periodSeconds: 2}
           resources: {requests: {cpu: 50m, memory: 128Mi}}

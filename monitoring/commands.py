@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -78,7 +79,11 @@ def install(session: Session, /, timeout: float, output: str, **settings: Any) -
 
     async def work(client: AsyncClient) -> Status | None:
         await installation.install(client, Settings(**settings))
-        return await installation.wait(client, timeout, lambda line: click.echo(line, err=True))
+        progress = partial(click.echo, err=True)
+        current = await installation.wait(client, timeout, progress)
+        if current is not None and all(part.ready for part in current.parts):
+            return await installation.check_data_source(client, current, progress)
+        return current
 
     _report(session.run(work), output)
 

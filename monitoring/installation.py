@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import http.client
 from collections.abc import Callable
-from contextlib import suppress
-from dataclasses import dataclass
+from contextlib import closing, suppress
+from dataclasses import dataclass, replace
 from typing import Final
 
 from monitoring.manifests import NAMESPACE, Settings, documents
@@ -18,6 +19,8 @@ from steersman.types import Deployment, Node, Pod
 USER: Final = "admin"
 PORT: Final = 3000
 POLL_S: Final = 0.25
+DATA_SOURCE_ATTEMPTS: Final = 20  # a new Prometheus pod takes a moment to become reachable
+REQUEST_TIMEOUT_S: Final = 40.0  # longer than Grafana waits for Prometheus
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff", "InvalidImageName"))
 
 
@@ -92,6 +95,40 @@ async def wait(client: AsyncClient, seconds: float | None, progress: Callable[[s
                     return current
                 await asyncio.sleep(POLL_S)
     return await status(client)
+
+
+async def check_data_source(client: AsyncClient, current: Status, progress: Callable[[str], None]) -> Status:
+    """Have Grafana query Prometheus, and mark Grafana as failed if it cannot. Raises ApiError.
+
+    `status` does not do this: if the password was changed, repeated logins would lock the account.
+    """
+    progress("checking Grafana's data source")
+    deadline = asyncio.get_running_loop().time() + REQUEST_TIMEOUT_S
+    async with client.port_forward("service/grafana", PORT, NAMESPACE) as port:
+        for _ in range(DATA_SOURCE_ATTEMPTS):
+            code, reply = await asyncio.to_thread(_data_source_health, port, current.password)
+            if code in (401, 403):
+                progress("the data source was not checked, because Grafana no longer accepts the initial password")
+            if code in (200, 401, 403):
+                return current
+            if asyncio.get_running_loop().time() > deadline:
+                break
+            await asyncio.sleep(POLL_S)
+    problem = f"it cannot query Prometheus: {reply}. See `steer logs -n {NAMESPACE} deployment/grafana`"
+    failed = Part("grafana", ready=False, problem=problem, failed=True)
+    return replace(current, parts=tuple(failed if part.name == failed.name else part for part in current.parts))
+
+
+def _data_source_health(port: int, password: str) -> tuple[int, str]:
+    """The status code and the start of the reply, or 0 and the connection error."""
+    login = {"Authorization": f"Basic {base64.b64encode(f'{USER}:{password}'.encode()).decode()}"}
+    try:
+        with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=REQUEST_TIMEOUT_S)) as connection:
+            connection.request("GET", "/api/datasources/uid/prometheus/health", headers=login)
+            response = connection.getresponse()
+            return response.status, response.read(500).decode(errors="replace").strip()
+    except (OSError, http.client.HTTPException) as error:
+        return 0, str(error)
 
 
 async def _part(client: AsyncClient, deployment: Deployment) -> Part:

@@ -21,7 +21,10 @@ PACKAGE = {
     "DEBIAN/postinst": "#!/bin/sh\ngroupadd --system --force grafana\n",
     "usr/sbin/grafana-server": (
         "#!/bin/sh\nmkdir -p /var/lib/grafana/api && cd /var/lib/grafana && touch grafana.db\n"
-        "echo $GF_SECURITY_ADMIN_PASSWORD >api/health\nexec python3 -m http.server 3000\n"
+        "echo $GF_SECURITY_ADMIN_PASSWORD >api/health\n"
+        "mkdir -p api/datasources/uid/prometheus\n"
+        '[ "$GF_PLUGINS_PREINSTALL_AUTO_UPDATE" != false ] || touch api/datasources/uid/prometheus/health\n'
+        "exec python3 -m http.server 3000\n"
     ),
     "usr/lib/systemd/system/grafana-server.service": (
         "[Service]\nExecStart=/usr/sbin/grafana-server\n[Install]\nWantedBy=multi-user.target\n"
@@ -57,6 +60,9 @@ def test_grafana_is_missing_without_its_repository_and_installed_with_it(site: S
     assert f"{REPOSITORY} could not be used" in without.one_line
     assert "grafana" not in site.on(host, "ls /etc/apt/sources.list.d")
     site.await_scraped()
+    site.on(host, "echo 127.0.0.1 localhost >/etc/hosts; systemctl restart prometheus")  # as at a boot with cloud-init
+    assert host.address in site.on(host, "getent hosts kubernetes")
+    site.await_scraped()
 
     archive = base64.b64encode(repository(tmp_path)).decode()
     site.on(host, f"mkdir -p /srv/apt && echo {archive} | base64 -d | tar xz -C /srv/apt")
@@ -70,3 +76,8 @@ def test_grafana_is_missing_without_its_repository_and_installed_with_it(site: S
     assert "cluster.json" in site.on(host, "ls /etc/grafana/dashboards/steersman")
 
     assert set(site.must_play("site.yml", monitoring_grafana_repository=REPOSITORY).changed.values()) == {0}
+
+    site.on(host, "rm -r /var/lib/grafana/api/datasources")
+    broken = site.play("site.yml", monitoring_grafana_repository=REPOSITORY)
+    assert broken.code != 0
+    assert "Grafana cannot query Prometheus" in broken.one_line

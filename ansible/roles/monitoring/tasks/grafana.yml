@@ -22,6 +22,17 @@
   no_log: true
   when: not monitoring_grafana_database.stat.exists and not ansible_check_mode
 
+# Grafana 13.2 replaces its Prometheus plug-in at start, and loses it if the download fails.
+- name: Turn off Grafana's automatic plug-in updates
+  steersman_files:
+    files:
+      - { path: /etc/systemd/system/grafana-server.service.d, directory: true }
+      - path: /etc/systemd/system/grafana-server.service.d/steersman-plugins.conf
+        content: |
+          [Service]
+          Environment=GF_PLUGINS_PREINSTALL_AUTO_UPDATE=false
+  register: monitoring_plugins
+
 - name: Install Grafana
   ansible.builtin.script: "{{ role_path }}/../common/files/install-packages.sh --yes --start-services grafana"
   register: monitoring_grafana_installed
@@ -49,7 +60,7 @@
     name: grafana-server
     daemon_reload: true
     enabled: true
-    state: "{{ 'restarted' if monitoring_shown is changed else 'started' }}"
+    state: "{{ 'restarted' if monitoring_shown is changed or monitoring_plugins is changed else 'started' }}"
   when: not ansible_check_mode
 
 - name: Wait until Grafana answers
@@ -60,9 +71,32 @@
   delay: 2
   when: monitoring_password_file is file and not ansible_check_mode
 
+# A rejected password is not tried again, because Grafana would lock the account.
+- name: Check Grafana's data source
+  ansible.builtin.uri:
+    url: http://127.0.0.1:3000/api/datasources/uid/prometheus/health
+    url_username: admin
+    url_password: "{{ lookup('ansible.builtin.file', monitoring_password_file) }}"
+    force_basic_auth: true
+    use_proxy: false
+  register: monitoring_data_source
+  until: monitoring_data_source.status in [200, 401, 403, 404]
+  retries: 30
+  delay: 2
+  failed_when: false
+  when: monitoring_password_file is file and not ansible_check_mode
+
+- name: Report a broken data source
+  ansible.builtin.fail:
+    msg: >-
+      Grafana cannot query Prometheus: {{ monitoring_data_source.json.message | default(monitoring_data_source.msg) }}.
+      See `journalctl -u grafana-server`. If the Prometheus plug-in is missing, reinstall the package grafana.
+  when: monitoring_data_source.status | default(200) not in [200, 401, 403]
+
 - name: Print Grafana's address
   ansible.builtin.debug:
     msg: >-
       Grafana: http://{{ steersman_address }}:3000
       ({{ 'user admin, the initial password is in ' ~ monitoring_password_file if monitoring_password_file is file
           else 'it was installed earlier, and keeps its users and passwords' }})
+      {{ '' if monitoring_data_source.status | default(0) == 200 else 'Its data source was not checked, which needs the initial password.' }}

@@ -70,6 +70,8 @@
       - path: /etc/prometheus/prometheus.yml
         content: "{{ configuration if before_version_3 else configuration | replace('# Prometheus 3: ', '') }}"
         read_by: prometheus
+      - path: /etc/prometheus/steersman-hosts
+        content: "\n# BEGIN Steersman's control plane\n{{ monitoring_hosts_entries }}# END Steersman's control plane\n"
       - { path: /etc/systemd/system/prometheus.service.d, directory: true }
       - path: /etc/systemd/system/prometheus.service.d/steersman.conf
         content: "{{ lookup('ansible.builtin.template', 'prometheus.conf.j2') }}"
@@ -85,10 +87,7 @@
   ansible.builtin.blockinfile:
     path: /etc/hosts
     marker: "# {mark} Steersman's control plane"
-    block: |
-      {% for host in groups['control'] %}
-      {{ hostvars[host].steersman_address }} kubernetes
-      {% endfor %}
+    block: "{{ monitoring_hosts_entries }}"
 
 - name: Start Prometheus
   ansible.builtin.systemd_service:
