@@ -138,7 +138,10 @@ def configure(host: Host, flags: Flags, settings: Settings, *, open_ports: bool 
     if (audit := units.audit_directory(flags)) and not audit.exists():
         host.directory(audit, mode=0o700, owner=USER)
     if not layout.unit(MEMBER).exists():
-        (firewall.open_ports if open_ports else firewall.name_ports)(host, ports(flags))
+        if open_ports:
+            firewall.open_ports(host, address_of(flags), ports(flags))
+        else:
+            firewall.name_ports(host, ports(flags))
     write_unit(host, flags)
 
 

@@ -250,6 +250,21 @@ def _result(plan: Plan) -> dict[str, Any]:
     return {"cluster": plan.settings.cluster.split()[0], "name": plan.name, "address": plan.address, "roles": roles}
 
 
+def _warn_about_unreachable_members(host: Host, plan: Plan, servers: list[str]) -> None:
+    """Joining needs only one member, but a failover or an image pull may need any of them."""
+    flags = plan.member or member.own_flags(host.layout, plan.name, plan.address)
+    rest_port, grpc_port = (
+        credentials.split_address(read(flags))[1] for read in (member.rest_address, member.grpc_address)
+    )
+    needed = member.ports(flags) if plan.member else [rest_port, grpc_port]
+    for address, port in map(credentials.split_address, servers):
+        try:
+            if address != plan.address:  # the other ports of a member with another gRPC port are unknown
+                bootstrap.check_ports(address, needed if port == grpc_port else [port])
+        except InstallError as error:
+            host.warn(str(error))
+
+
 def join(host: Host, options: Options, server: str, token: JoinToken, *, control: bool) -> dict[str, Any]:
     """Add this host to a cluster, or apply changed options if it has joined before. Raises InstallError.
 
@@ -287,6 +302,7 @@ def join(host: Host, options: Options, server: str, token: JoinToken, *, control
             address, member.ports(plan.member) if plan.member and member.has_raft(plan.member) else [port]
         )
     check(host, plan, cluster_ahead_s)
+    _warn_about_unreachable_members(host, plan, servers)
     if plan.member is None:
         _prepare(host, plan)
         _start_agent(host, plan, token.secret if is_new else "", options.timeout_s)

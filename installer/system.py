@@ -1,4 +1,4 @@
-"""Prepares the operating system: packages, kernel settings, the clock and containerd.
+"""Prepares the operating system: packages, kernel settings, the clock, network managers and containerd.
 
 Packages are only ever added. containerd keeps its configuration, because the agent works with any, including Docker's.
 """
@@ -12,6 +12,7 @@ from typing import Final
 
 from installer import services
 from installer.host import FILES, Host, InstallError, run
+from steersman.clock import SystemClock
 from steersman_cli.machine import debian, packages
 
 MODULES: Final = ("br_netfilter", "nf_conntrack", "nft_chain_nat", "overlay", "vxlan")
@@ -26,6 +27,9 @@ MODULES_FILE: Final = Path("/etc/modules-load.d/steersman.conf")
 SYSCTL_FILE: Final = Path("/etc/sysctl.d/90-steersman.conf")
 CHRONY_FILE: Final = Path("/etc/chrony/conf.d/steersman.conf")
 CLOCK: Final = "steersman-clock"
+HARDWARE_CLOCK: Final = Path("/sys/class/rtc/rtc0/since_epoch")
+MAX_HARDWARE_CLOCK_OFFSET_S: Final = 600  # less than any time zone's
+VAGRANT_HOME: Final = Path("/home/vagrant")
 KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
 CA_BUNDLES: Final = (Path("/etc/ssl/certs/ca-certificates.crt"), Path("/etc/pki/tls/certs/ca-bundle.crt"))
@@ -70,9 +74,17 @@ def prepare(
         host.directory(directory)
     host.write(host.layout.cluster_file, f"{cluster}\n")
     _configure_kernel(host, modules, sysctls)
-    _configure_clock(host)
+    _configure_chrony(host)
+    update(host, runs_pods=runs_pods)
     if runs_pods:
         services.start(host, "containerd")
+
+
+def update(host: Host, *, runs_pods: bool) -> None:
+    """Apply the settings that need no options, also during an upgrade. Raises InstallError."""
+    _configure_clock_timer(host)
+    if runs_pods:
+        _configure_network_managers(host)
 
 
 def _install(host: Host, required: list[str], optional: list[str]) -> None:
@@ -102,12 +114,59 @@ def _configure_kernel(host: Host, modules: Sequence[str], sysctls: Mapping[str, 
         host.restarted(KERNEL)
 
 
-def _configure_clock(host: Host) -> None:
-    for name in (f"{CLOCK}.service", f"{CLOCK}.timer"):
-        host.write(host.layout.units / name, (FILES / name).read_text(), restart=[CLOCK])
+def _configure_network_managers(host: Host) -> None:
+    """Tell the installed network managers to ignore the agent's interfaces and routes."""
+    etc = host.layout.units.parent.parent
+    if (etc / "systemd/network").is_dir():  # networkd reads this file when it next starts
+        host.directory(etc / "systemd/networkd.conf.d")
+        host.write(etc / "systemd/networkd.conf.d/steersman.conf", (FILES / "networkd.conf").read_text())
+    for unit, source, target, reload in (
+        ("NetworkManager", "networkmanager.conf", "NetworkManager/conf.d/steersman.conf", "nmcli general reload conf"),
+        ("systemd-networkd", "networkd.network", "systemd/network/00-steersman.network", "networkctl reload"),
+    ):
+        if (etc / target).parent.is_dir():
+            host.write(etc / target, (FILES / source).read_text(), restart=[unit])
+        if host.needs_restart(unit) and not host.dry_run:
+            try:
+                if services.is_active(unit):
+                    run(*reload.split())
+                host.restarted(unit)
+            except InstallError as error:
+                host.warn(f"{unit} may change the pods' interfaces until you restart it: {error}")
+
+
+def _needs_clock_timer() -> bool:
+    """Whether this is a Vagrant machine under libvirt, with a hardware clock in UTC.
+
+    Such machines are often suspended, and may have no time server. Elsewhere, the hardware clock may be in local time.
+    """
+    if not VAGRANT_HOME.is_dir() or run("systemd-detect-virt", check=False).strip() not in ("kvm", "qemu"):
+        return False
+    try:
+        return abs(int(HARDWARE_CLOCK.read_text()) - SystemClock().now().timestamp()) < MAX_HARDWARE_CLOCK_OFFSET_S
+    except OSError:
+        return False
+
+
+def _configure_clock_timer(host: Host) -> None:
+    """Earlier releases installed the timer on every host."""
+    service, timer = host.layout.unit(CLOCK), host.layout.units / f"{CLOCK}.timer"
+    if timer.is_symlink():  # masked by the administrator
+        return
+    if needed := _needs_clock_timer():
+        for path in (service, timer):
+            host.write(path, (FILES / path.name).read_text(), restart=[CLOCK])
+    else:
+        if timer.exists() and host.change(f"disable {timer.name}"):
+            run("systemctl", "disable", "--quiet", "--now", timer.name)
+        for path in (timer, service):
+            host.remove(path, restart=[CLOCK])
     if host.needs_restart(CLOCK) and not host.dry_run:
-        run("systemctl", "enable", "--quiet", "--now", f"{CLOCK}.timer")  # it runs only on virtual machines
+        run("systemctl", *(("enable", "--quiet", "--now", timer.name) if needed else ("daemon-reload",)))
         host.restarted(CLOCK)
+
+
+def _configure_chrony(host: Host) -> None:
     if packages.find("chronyd") is None or any(map(packages.find, TIME_DAEMONS[1:])):
         return
     unit = "chrony" if CHRONY_FILE.parent.is_dir() else "chronyd"  # Debian's, or Fedora's

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 import msgspec
 
-from installer import agent, member, packing, release, services, units
+from installer import agent, firewall, member, packing, release, services, system, units
 from installer import rollback as saved
 from installer.flags import Flags
 from installer.host import Host, InstallError, run
@@ -180,7 +180,9 @@ def _check_flags(directory: Path, unit: str, flags: Flags) -> None:
 
 
 def _write_units(host: Host, servers: dict[str, Flags]) -> None:
+    system.update(host, runs_pods=AGENT in servers)
     if MEMBER in servers:
+        firewall.warn_about_closed_ports(host, member.address_of(servers[MEMBER]), member.ports(servers[MEMBER]))
         member.write_unit(host, servers[MEMBER])
         if Settings.read(host) is None:
             cluster = host.layout.cluster_file.read_text().strip()

@@ -91,7 +91,8 @@ if nft list tables >/dev/null 2>&1; then # a control host may have no nftables
 fi
 [ ! -e "$etc/firewall" ] || sh "$etc/firewall" >/dev/null || true # closes the ports that the installer opened
 
-rm -f /etc/modules-load.d/steersman.conf /etc/sysctl.d/90-steersman.conf /etc/chrony/conf.d/steersman.conf
+rm -f /etc/modules-load.d/steersman.conf /etc/sysctl.d/90-steersman.conf /etc/chrony/conf.d/steersman.conf \
+  /etc/NetworkManager/conf.d/steersman.conf /etc/systemd/network/00-steersman.network /etc/systemd/networkd.conf.d/steersman.conf
 # These directories may be disks of their own, and DATA also holds the labs of this machine.
 [ "$volumes" = keep-volumes ] && volumes= || volumes=$data/volumes
 for directory in "$data"/control "$data"/control.before-* "$data"/node "$volumes"; do

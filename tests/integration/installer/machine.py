@@ -211,6 +211,8 @@ class Machine:
             "release.PROGRAMS_DIRECTORY": self.root / "bin",
             "system.MODULES_FILE": self.root / "modules",
             "system.SYSCTL_FILE": self.root / "sysctls",
+            "system.VAGRANT_HOME": self.root / "vagrant",
+            "firewall.hostfacts.interfaces": list,
             "system._install": lambda *_: None,
             "system.packages.find": lambda _: None,
             "preflight.check_host": lambda *_: None,
@@ -249,6 +251,8 @@ class Machine:
             self._leave(keep_volumes=words[-1] == "keep-volumes")
         elif words[1] == "--state":
             output = "running"
+        elif words[1] == "--get-default-zone":
+            output = "public"
         elif program in ("systemctl", "firewall-cmd", "systemd-sysctl", "sync"):
             step = f"{program} {words[1]}" if program == "systemctl" else program
             reads = words[1] in ("show", "--list-all-zones")
@@ -269,7 +273,8 @@ class Machine:
             case ["systemctl", "stop", unit]:
                 model.running.pop(unit, None)
             case ["firewall-cmd", "--list-all-zones"]:
-                return " ".join(rule for rule in model.firewall if "--permanent" not in rule)
+                runtime = " ".join(rule for rule in model.firewall if "--permanent" not in rule)
+                return f"public\n  ports: {runtime.replace('--add-port=', '')}"
             case ["firewall-cmd", *rule]:
                 model.firewall.add(" ".join(rule))
         return ""

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from control.ca.files import PkiFolder
-from installer import bootstrap, firewall, preflight, setup, units
+from installer import bootstrap, preflight, setup, units
 from installer.flags import Flags
 from installer.host import Host, InstallError, Layout
 from installer.settings import Settings
@@ -87,10 +87,15 @@ def test_the_address_is_that_of_the_best_default_route_or_the_only_one() -> None
         preflight.choose_address([], LINKS)
 
 
-def test_a_port_that_the_administrator_has_a_rule_for_is_not_opened() -> None:
-    status = "Status: active\n6443/tcp   ALLOW   10.0.0.0/8\n7444:7445/tcp ALLOW 10.0.0.0/8\n17443 ALLOW Anywhere\n"
-    assert firewall.unmentioned([6443, 7443, 7444, 7445], status) == [7443]
-    assert firewall.unmentioned([6443, 7443], "7000:8000/tcp ALLOW 10.0.0.0/8\n  ports: 6000-6500/tcp") == []
+def test_a_joining_node_warns_about_each_member_that_it_cannot_reach(monkeypatch: pytest.MonkeyPatch) -> None:
+    def check_ports(address: str, ports: list[int]) -> None:
+        if address == "192.0.2.2":
+            raise InstallError(f"{address} {ports}")
+
+    monkeypatch.setattr(bootstrap, "check_ports", check_ports)
+    host, plan = Host(), Plan("node", "192.0.2.11", None, Flags(), Settings(""))
+    setup._warn_about_unreachable_members(host, plan, ["192.0.2.1:7443", "192.0.2.2:7443"])
+    assert host.warnings == ["192.0.2.2 [6443, 7443]"]
 
 
 def test_a_token_is_read_back_and_a_truncated_one_is_not_echoed() -> None:

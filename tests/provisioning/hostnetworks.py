@@ -1,0 +1,154 @@
+"""The real firewalld, ufw, NetworkManager and systemd-networkd on bare hosts: ./check tests/provisioning/hostnetworks.py
+
+The first host has firewalld and NetworkManager, like Fedora Server. The second has ufw and networkd, like Ubuntu.
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+
+import pytest
+
+from tests.e2e.raised import eventually
+from tests.provisioning.plays import RELEASE, ROOT, Site
+from tests.provisioning.test_init import STEER, everywhere, give, join, steer
+
+pytestmark = pytest.mark.timeout(1800)
+HOSTS = (1, 1)  # both become control hosts
+PACKAGES = ("firewalld", "network-manager", "ufw")
+WITHOUT_UDEV = "mount -o remount,bind,ro /sys"  # otherwise the network managers wait for udev
+FEDORA = """
+systemctl start dbus NetworkManager firewalld
+firewall-cmd --permanent --zone=home --add-port=1025-65535/tcp
+firewall-cmd --permanent --zone=work --change-interface=eth0
+firewall-cmd --reload
+"""
+UBUNTU = """
+printf '[Match]\\nName=eth0\\n[Network]\\nAddress=%s\\n' $(ip -4 -o address show eth0 | awk '{print $4}') \\
+  >/etc/systemd/network/10-uplink.network
+printf '[Match]\\nName=!lo\\n[Network]\\nLinkLocalAddressing=no\\n' >/etc/systemd/network/99-all.network
+systemctl mask --now NetworkManager NetworkManager-wait-online firewalld
+systemctl start dbus systemd-networkd
+ufw allow 22/tcp
+ufw allow from 2001:8003:1234::/48 to any port 22 proto tcp
+ufw --force enable
+"""
+FILES = "/etc/NetworkManager/conf.d/steersman.conf /etc/systemd/network*/*steersman.*"
+# networkd 252 can fail to take over the address that the lab has assigned. The address stays.
+AWAIT_NETWORKD = "until networkctl | grep -E 'eth0.*(configured|failed)'; do sleep 0.2; done"
+POD_NETWORK = "ip -4 route | grep -E 'st-|proto 83'; ls /sys/class/net/st-br0/brif"
+
+
+@pytest.fixture(scope="module")
+def pods(site: Site) -> list[str]:
+    """Install the cluster, and return the address of a pod on each host."""
+    fedora, ubuntu = everywhere(site)
+    for host, script in ((fedora, FEDORA), (ubuntu, UBUNTU)):
+        package = site.topology.host_directory(host) / "opt" / "package"
+        package.mkdir()
+        subprocess.run(["tar", "-xzf", RELEASE, "-C", package], check=True)
+        site.on(host, f"set -e; {WITHOUT_UDEV}{script}")
+    created = json.loads(site.on(fedora, f"{STEER} cluster init --registry-mirror docker.io={site.lab.mirror} -o json"))
+    site.on(ubuntu, join(site, created["joinControl"]["token"], "--control"))
+    for host in everywhere(site):
+        container = {"name": "web", "image": "busybox", "command": ["httpd", "-f", "-h", "/etc"]}
+        spec = {"nodeName": host.name, "terminationGracePeriodSeconds": 0, "containers": [container]}
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": host.name}, "spec": spec}
+        steer(site, f"apply -f {give(site, fedora, 'pod.json', json.dumps(pod).encode())}")
+    steer(site, "wait pods --all --for=condition=Ready --timeout=120s")
+    return [pod["status"]["podIP"] for pod in json.loads(steer(site, "get pods -o json"))["items"]]
+
+
+def await_pod_traffic(site: Site, pods: list[str]) -> None:
+    for host, address in zip(everywhere(site), reversed(pods), strict=True):
+        fetch = f"exec {host.name} -- timeout 5 wget -qO- http://{address}/hosts || true"
+        eventually(lambda fetch=fetch: "localhost" in steer(site, fetch), f"{host.name} reaches the other pod", every=2)
+
+
+def test_the_ports_are_open_in_both_directions_also_after_a_reload(site: Site, pods: list[str]) -> None:
+    fedora, ubuntu = everywhere(site)
+    site.on(fedora, "firewall-cmd --reload")
+    site.on(ubuntu, "ufw reload")
+    assert "7444/tcp" in site.on(fedora, "firewall-cmd --zone=work --list-ports")
+    for source, target in ((fedora, ubuntu), (ubuntu, fedora)):
+        for port in (6443, 7443, 7444, 7445):
+            site.on(source, f"timeout 10 bash -c ': </dev/tcp/{target.address}/{port}'")
+    await_pod_traffic(site, pods)
+
+
+def test_pods_stay_connected_when_the_firewall_stops_and_starts(site: Site, pods: list[str]) -> None:
+    for action in ("stop", "start"):
+        site.on(everywhere(site)[0], f"systemctl {action} firewalld")
+        await_pod_traffic(site, pods)
+
+
+@pytest.mark.parametrize(
+    ("index", "restart", "listing"),
+    [
+        (0, "systemctl restart NetworkManager; nm-online -sq", "nmcli device"),
+        (1, f"systemctl restart systemd-networkd; {AWAIT_NETWORKD}", "networkctl"),
+    ],
+    ids=["NetworkManager", "networkd"],
+)
+def test_a_restarted_network_manager_changes_nothing(
+    site: Site, pods: list[str], index: int, restart: str, listing: str
+) -> None:
+    host = everywhere(site)[index]
+    site.on(host, "systemctl kill --kill-who=main -s STOP steersman-node")  # the agent would repair the damage
+    try:
+        site.on(host, "ip route add blackhole 198.51.100.0/24 proto 83")  # as with --encrypt-pod-traffic
+        before = site.on(host, POD_NETWORK)
+        site.on(host, restart)
+        assert site.on(host, POD_NETWORK) == before
+        assert all("unmanaged" in line for line in site.on(host, f"{listing} | grep st-").splitlines())
+    finally:
+        site.on(host, "ip route flush 198.51.100.0/24")
+        site.on(host, "systemctl kill --kill-who=main -s CONT steersman-node")
+    await_pod_traffic(site, pods)
+
+
+def test_pods_are_connected_again_after_the_uplink_was_down(site: Site, pods: list[str]) -> None:
+    site.on(everywhere(site)[1], "ip link set eth0 down; ip link set eth0 up")
+    await_pod_traffic(site, pods)
+
+
+def test_an_upgrade_removes_the_clock_timer_and_configures_the_network_manager(site: Site, pods: list[str]) -> None:
+    host = everywhere(site)[0]
+    for unit in (ROOT / "installer/files").glob("steersman-clock.*"):
+        site.on(host, f"cp {give(site, host, unit.name, unit.read_bytes())} /etc/systemd/system")
+    site.on(
+        host, f"systemctl enable steersman-clock.timer; rm {FILES}; systemctl restart NetworkManager; nm-online -sq"
+    )
+    assert "unmanaged" not in site.on(host, "nmcli device | grep st-br0")
+    repairs = "journalctl -u steersman-node | grep 'changed externally' || true"
+    before = site.on(host, f"{POD_NETWORK}; {repairs}")
+    steer(site, f"cluster upgrade {give(site, host, 'release.tar.gz', RELEASE.read_bytes())}")
+    assert site.on(host, "find /etc/systemd -name 'steersman-clock*'") == ""
+    assert "unmanaged" in site.on(host, "nmcli device | grep st-br0")
+    await_pod_traffic(site, pods)
+    assert site.on(host, f"{POD_NETWORK}; {repairs}") == before
+
+
+def test_without_our_files_networkd_changes_the_pod_network(site: Site, pods: list[str]) -> None:
+    """This shows that the restart test can fail."""
+    host = everywhere(site)[1]
+    site.on(host, f"tar -cPf /root/saved.tar --remove-files {FILES}")
+    site.on(host, "systemctl kill --kill-who=main -s STOP steersman-node")
+    try:
+        site.on(host, "ip route add blackhole 198.51.100.0/24 proto 83; systemctl restart systemd-networkd")
+        eventually(lambda: not site.on(host, "ip route show proto 83"), "networkd has removed our routes")
+    finally:
+        site.on(host, "tar -xPf /root/saved.tar; systemctl restart systemd-networkd")
+        site.on(host, "systemctl kill --kill-who=main -s CONT steersman-node")
+    await_pod_traffic(site, pods)
+
+
+@pytest.mark.usefixtures("pods")
+def test_uninstall_removes_the_rules_and_files(site: Site) -> None:
+    fedora, ubuntu = everywhere(site)
+    steer(site, "delete pods --all")
+    for host, rules in ((ubuntu, "ufw status"), (fedora, "firewall-cmd --permanent --list-all-zones")):
+        site.on(host, "steer cluster uninstall --force --yes")
+        assert "7443" not in site.on(host, rules)
+        assert site.on(host, f"ls {FILES} 2>/dev/null || true") == ""
