@@ -137,7 +137,8 @@ def test_without_our_files_networkd_changes_the_pod_network(site: Site, pods: li
     site.on(host, "systemctl kill --kill-who=main -s STOP steersman-node")
     try:
         site.on(host, "ip route add blackhole 198.51.100.0/24 proto 83; systemctl restart systemd-networkd")
-        eventually(lambda: not site.on(host, "ip route show proto 83"), "networkd has removed our routes")
+        remaining = "ip route show type blackhole; ls /sys/class/net/st-br0/brif"
+        eventually(lambda: not site.on(host, remaining), "networkd has removed the route and detached the pods")
     finally:
         site.on(host, "tar -xPf /root/saved.tar; systemctl restart systemd-networkd")
         site.on(host, "systemctl kill --kill-who=main -s CONT steersman-node")
