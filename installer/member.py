@@ -160,9 +160,13 @@ def _issue_certificate(host: Host, name: str, addresses: Sequence[str]) -> None:
 
 def connect(host: Host, addresses: Sequence[str]) -> Client:
     """A client with the member's certificate."""
+    return Client(lambda: connect_async(host, addresses))
+
+
+def connect_async(host: Host, addresses: Sequence[str]) -> AsyncClient:
     pki = PkiFolder(host.layout.pki)
     tls = credentials(pki.ca_certificate, pki.certificate, pki.key)
-    return Client(lambda: AsyncClient(GrpcTransport(addresses, tls, limit_s=REQUEST_TIMEOUT_S)))
+    return AsyncClient(GrpcTransport(addresses, tls, limit_s=REQUEST_TIMEOUT_S))
 
 
 def unhealthy_voters(members: pb.MembersResponse) -> list[str]:

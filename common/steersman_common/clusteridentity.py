@@ -1,4 +1,4 @@
-"""The error for an agent and a control plane that share a CA but belong to different clusters. Either side raises it."""
+"""A cluster's origin, and the error for an agent and a control plane that share a CA but belong to different clusters."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Final
 
 from steersman.errors import ApiError
 
+CREATED_BY_VERSION: Final = "steersman.io/created-by-version"  # an annotation of kube-system; older clusters lack it
 FOREIGN_CLUSTER: Final = "ForeignCluster"  # never Unauthorized, which makes an agent stop its pods
 
 

@@ -35,7 +35,9 @@ from control.store.interface import Store
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document
+from steersman.version import VERSION
 from steersman_common import nodebalancer, trash
+from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.localvolumes import PROVISIONER
 
 log = logging.getLogger("control.bootstrap")
@@ -159,12 +161,12 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
     """Create the missing initial objects. Raises ApiError if the store is unavailable, and only logs conflicts.
 
     `balance_on_nodes` takes effect only in a new cluster, so that an upgrade exposes no Service that was pending.
-    The trash for volumes is likewise turned on only in a new cluster.
+    The trash for volumes is likewise turned on only in a new cluster. `steer cluster defaults` lists such defaults.
     """
     client = client.acting_as(ACTOR)
     desired = objects(service_cidr, dns_ip)
     settings = {trash.PERIOD: trash.DEFAULT_PERIOD} | ({nodebalancer.ENABLED: "true"} if balance_on_nodes else {})
-    desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings
+    desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings | {CREATED_BY_VERSION: VERSION}
     # A cluster that already has a default class keeps it.
     needs_storage_default = not any(map(is_default, await client.list("storageclasses")))
     class_annotations = [

@@ -26,6 +26,7 @@ from steersman_cli.framework.session import Session
 from steersman_cli.machine import jointokens
 
 if TYPE_CHECKING:
+    from installer.commands.upgradecheck import Checks
     from installer.host import Host
     from installer.setup import Options
 
@@ -173,6 +174,9 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
     "archive", required=False, type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True)
 )
 @click.option("--rollback", is_flag=True, help="Go back to the previous release.")
+@click.option("--check", is_flag=True, help="Only print what an upgrade to this steer's release would affect.")
+@click.option("--ignore-check", multiple=True, metavar="NAME,…", help="Upgrade even if these checks report errors.")
+@click.option("--for-playbook", is_flag=True, hidden=True, help="Run the checks with host facts from standard input.")
 @click.option(
     "--ssh",
     default="",
@@ -183,24 +187,56 @@ def join(server: str, control: bool, token_file: str, output: str, **given: Any)
 @format_option
 @click.pass_obj
 @on_interrupt(REPEAT)
-def upgrade(session: Session, archive: Path | None, rollback: bool, ssh: str, timeout: float, output: str) -> None:
+def upgrade(
+    session: Session,
+    archive: Path | None,
+    rollback: bool,
+    check: bool,
+    ignore_check: tuple[str, ...],
+    for_playbook: bool,
+    ssh: str,
+    timeout: float,
+    output: str,
+) -> None:
     """Upgrade this machine or, with --ssh, all hosts one at a time.
 
     ARCHIVE is a release from scripts/build-release, or - for standard input. Without it, this machine gets the
     installation that runs this command. Containers keep running. A host that does not recover is rolled back. Upgrade
     the control hosts first.
 
+    The cluster is checked first, and the upgrade does not begin if it would break an application. --check exits with 1
+    in that case, and also if a check is incomplete. Run it with the steer of the new release.
+
     \b
     Examples:
+      steer cluster upgrade --check --ssh 'ssh admin@{address}'
       sudo steer cluster upgrade steersman-release.tar.gz
       sudo steer cluster upgrade --rollback
       steer cluster upgrade steersman-release.tar.gz --ssh 'ssh admin@{address}'
     """
     if archive and rollback:
         raise click.UsageError("use either ARCHIVE or --rollback")
-    if ssh:
-        _upgrade_all(session, archive, rollback, shlex.split(ssh), timeout, output)
-        return
+    if check and (archive or rollback):
+        raise click.UsageError("--check takes no ARCHIVE or --rollback: run it with the steer of the new release")
+    if ssh and "{name}" not in ssh and "{address}" not in ssh:
+        raise click.BadParameter("it must contain {name} or {address}", param_hint="--ssh")
+    from installer.commands.upgradecheck import Checks
+
+    ignored = [name for names in ignore_check for name in names.split(",") if name]
+    checks = Checks(session.connect, ignored, shlex.split(ssh))
+    if for_playbook:
+        checks.before_playbook(start=not check)
+    elif check:
+        names_cluster = ssh or session.cluster or session.config
+        with _reported():
+            (checks if names_cluster else checks.on_control_host() or checks).show(output)
+    elif ssh:
+        _upgrade_all(session, archive, rollback, checks, timeout, output)
+    else:
+        _upgrade_host(archive, rollback, checks, timeout, output)
+
+
+def _upgrade_host(archive: Path | None, rollback: bool, checks: Checks, timeout: float, output: str) -> None:
     from installer import release
     from installer import upgrade as steps
 
@@ -215,7 +251,11 @@ def upgrade(session: Session, archive: Path | None, rollback: bool, ssh: str, ti
                 directory = release.install_archive(host, file)
             if steps.has_installer(directory) and directory.resolve() != Path(sys.prefix).resolve():
                 steer = str(directory / "bin" / "steer")  # it knows its own units; the lock ends with this program
-                os.execv(steer, [steer, "cluster", "upgrade", f"--timeout={timeout:g}s", f"--output={output}"])  # noqa: S606
+                flags = [f"--timeout={timeout:g}s", f"--output={output}"]
+                flags += [f"--ignore-check={name}" for name in checks.ignored]
+                os.execv(steer, [steer, "cluster", "upgrade", *flags])  # noqa: S606
+        if not rollback and steps.has_installer(directory) and directory.resolve() != release.in_use(host):
+            checks.before_host(host)
         result = steps.switch(host, directory, timeout, rollback=rollback)
     runs = "now runs" if result["release"] != result["previousRelease"] else "already runs"
     print_result(host, result, output, f"{result['name']} {runs} release {result['version']} ({result['release']}).")
@@ -236,7 +276,7 @@ def _as_file(archive: Path, directory: Path) -> Iterator[Path]:
 
 
 def _upgrade_all(
-    session: Session, archive: Path | None, rollback: bool, ssh: list[str], timeout: float, output: str
+    session: Session, archive: Path | None, rollback: bool, checks: Checks, timeout: float, output: str
 ) -> None:
     from installer import upgrade as steps
     from steersman import Client, config
@@ -244,10 +284,11 @@ def _upgrade_all(
 
     if archive == Path("-") or not (archive or rollback):
         raise click.UsageError("--ssh needs the path of an ARCHIVE, or --rollback")
-    if not any("{name}" in word or "{address}" in word for word in ssh):
-        raise click.BadParameter("it must contain {name} or {address}", param_hint="--ssh")
     with _reported(), Client.connect(session.cluster, path=session.config or config.default_path()) as client:
-        results = steps.over_ssh(steps.hosts_in_order(client, rollback=rollback), ssh, archive, timeout, timed())
+        hosts = steps.hosts_in_order(client, rollback=rollback)
+        if not rollback:
+            checks.before_upgrade("--ignore-check")
+        results = steps.over_ssh(hosts, checks.ssh, archive, timeout, timed())
     if output == "json":
         print_json({"hosts": results})
         return

@@ -32,17 +32,29 @@ def _admitted_under(pressure: set[str], pod: Pod) -> bool:
     return pressure == {"MemoryPressure"} and (qos_class(pod) != "BestEffort" or tolerates)
 
 
-def _security_contexts(pod: Pod) -> list[Security]:
+def security_contexts(pod: Pod) -> list[Security]:
     return [security(pod, container) for container in (*pod.spec.init_containers, *pod.spec.containers)]
 
 
-def _needs_apparmor(pod: Pod) -> bool:
-    return any(context.apparmor != "Unconfined" for context in _security_contexts(pod))
+def needs_apparmor(pod: Pod) -> bool:
+    return any(context.apparmor != "Unconfined" for context in security_contexts(pod))
 
 
 def ignores_selinux_options(host: PodHost, pod: Pod) -> bool:
     """Whether a pod asks for a label that this node cannot apply. As in Kubernetes, it still runs."""
-    return not host.node.selinux and any(context.selinux for context in _security_contexts(pod))
+    return not host.node.selinux and any(context.selinux for context in security_contexts(pod))
+
+
+def os_rejection(pod: Pod) -> tuple[str, str] | None:
+    """Reason and message, if the pod is for another operating system."""
+    if pod.metadata.labels.get(OS_LABEL, NODE_OS) != NODE_OS:
+        return (
+            "PodOSSelectorNodeLabelDoesNotMatch",
+            f"Failed to admit pod as the `{OS_LABEL}` label doesn't match node label",
+        )
+    if pod.spec.os is not None and pod.spec.os.name != NODE_OS:
+        return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
+    return None
 
 
 def rejection(host: PodHost, pod: Pod, *, adopted: bool) -> tuple[str, str] | None:
@@ -51,14 +63,9 @@ def rejection(host: PodHost, pod: Pod, *, adopted: bool) -> tuple[str, str] | No
         return "SysctlForbidden", message
     if adopted:
         return None
-    if pod.metadata.labels.get(OS_LABEL, NODE_OS) != NODE_OS:
-        return (
-            "PodOSSelectorNodeLabelDoesNotMatch",
-            f"Failed to admit pod as the `{OS_LABEL}` label doesn't match node label",
-        )
-    if pod.spec.os is not None and pod.spec.os.name != NODE_OS:
-        return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
-    if _needs_apparmor(pod) and (problem := host.node.apparmor_problem()):
+    if wrong_os := os_rejection(pod):
+        return wrong_os
+    if needs_apparmor(pod) and (problem := host.node.apparmor_problem()):
         return "AppArmor", f"Cannot enforce AppArmor: {problem}"
     if host.shutting_down:
         return "NodeShutdown", SHUTTING_DOWN

@@ -209,6 +209,10 @@ steer cluster create --control: {takes: choice, choices: ['1', '3', '5'], defaul
 steer cluster create --num-nodes: {takes: integer, default: 3}
 steer cluster create --provider: {takes: text, default: netns}
 steer cluster create <1>: {takes: text, required: true}
+steer cluster defaults: {does: command}
+steer cluster defaults --adopt: {takes: choice, choices: [load-balancer-on-nodes, volume-trash], repeatable: true}
+steer cluster defaults --output: {takes: choice, choices: [text, json], default: text}
+steer cluster defaults -o: {takes: choice, choices: [text, json], default: text}
 steer cluster delete: {does: command}
 steer cluster delete --quiet: {takes: nothing}
 steer cluster delete -q: {takes: nothing}
@@ -387,6 +391,9 @@ steer cluster uninstall --yes: {takes: nothing}
 steer cluster uninstall -o: {takes: choice, choices: [text, json], default: text}
 steer cluster uninstall -y: {takes: nothing}
 steer cluster upgrade: {does: command}
+steer cluster upgrade --check: {takes: nothing}
+steer cluster upgrade --for-playbook: {takes: nothing}
+steer cluster upgrade --ignore-check: {takes: text, repeatable: true}
 steer cluster upgrade --output: {takes: choice, choices: [text, json], default: text}
 steer cluster upgrade --rollback: {takes: nothing}
 steer cluster upgrade --ssh: {takes: text}

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman.v1 import streams_pb2
+from steersman_cli.machine import nodepages
 from steersman_cli.volumes.replacement import JOURNAL
 from steersman_common import localvolumes as local
 from steersman_common.trash import TrashedVolume
@@ -132,21 +132,10 @@ async def _visible_trash(client: AsyncClient) -> list[Volume]:
 
 async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> list[Document] | str:
     """Return the volumes on a node's disks, or an error message."""
-    start = streams_pb2.PageStart(node=node, path="volumes", query=urlencode({"parent": parents}, doseq=True))
-    stream, status, body = client.transport.duplex("Streams", "NodePage"), 0, b""
-    try:
-        async with asyncio.timeout(NODE_TIMEOUT_S):
-            await stream.send(streams_pb2.StreamFrame(page=start))
-            while (frame := await stream.receive()) is not None:
-                status, body = status or frame.headed.status, body + frame.stdout
-    except ApiError as error:
-        return error.message
-    except TimeoutError:
-        return f"it did not respond within {NODE_TIMEOUT_S:g} s"
-    finally:
-        stream.cancel()
+    query = urlencode({"parent": parents}, doseq=True)
+    status, body = await nodepages.read(client, node, "volumes", query, NODE_TIMEOUT_S)
     if status != 200:
-        return "its agent is too old to list volumes" if status == 404 else body.decode(errors="replace").strip()
+        return "its agent is too old to list volumes" if status == 404 else body
     volumes: list[Document] = json.loads(body)["volumes"]
     return volumes
 

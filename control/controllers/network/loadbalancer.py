@@ -28,6 +28,7 @@ from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.errors import ApiError
+from steersman.manifests import Document
 from steersman.types import Namespace, Service
 from steersman_common import nodebalancer
 from steersman_common.annotations import ANNOUNCED_BY
@@ -274,11 +275,16 @@ class LoadBalancerController(Controller[str, View]):
             if error.reason != "NotFound":
                 raise
             return False
-        return any(
-            entry.get("manager") == NAME
-            and "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
-            for entry in document["metadata"].get("managedFields", ())
-        )
+        return has_assigned(document)
+
+
+def has_assigned(document: Document) -> bool:
+    """Whether this controller wrote the addresses in a Service's status."""
+    return any(
+        entry.get("manager") == NAME
+        and "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
+        for entry in document["metadata"].get("managedFields", ())
+    )
 
 
 def balanced(service: Service) -> tuple[str, ...]:

@@ -37,6 +37,7 @@ from installer import (
     upgrade,  # noqa: F401 - imported once, before the forks
 )
 from installer.commands import cluster as cli
+from installer.commands import upgradecheck  # noqa: F401 - imported once, before the forks
 from installer.host import Host, InstallError, Layout
 from installer.settings import Settings
 from installer.units import AGENT, MEMBER
@@ -46,6 +47,7 @@ from steersman.errors import ApiError, not_found, unavailable
 from steersman.types import Node
 from steersman.v1 import cluster_pb2 as pb
 from steersman.v1 import node_pb2
+from steersman_cli.framework.session import Session
 from steersman_cli.machine.jointokens import JoinToken
 from tests.interruptions import Result, run
 from tests.interruptions.steps import INJECTED, Injector
@@ -231,7 +233,7 @@ class Machine:
             patch(f"installer.{target}", replacement).start()
         sys.prefix = str(self.root / "downloads" / "v1")
         try:
-            getattr(cli, name).main(arguments, standalone_mode=False)
+            getattr(cli, name).main(arguments, standalone_mode=False, obj=Session())
         except (InstallError, ApiError, OSError, ValueError, click.ClickException) as error:
             print(error)
             return 0 if expected_error and expected_error in str(error) else 1

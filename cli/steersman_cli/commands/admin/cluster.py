@@ -15,6 +15,7 @@ from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 from steersman_cli.commands.admin import members, snapshots
 from steersman_cli.commands.admin.ca import ca
+from steersman_cli.commands.admin.defaults import defaults
 from steersman_cli.commands.admin.encryption import encryption, rotate_encryption
 from steersman_cli.commands.admin.podranges import pod_range
 from steersman_cli.framework.durations import seconds_of
@@ -27,7 +28,7 @@ from steersman_cli.machine.jointokens import JoinToken
 SECTIONS = {
     "Installation commands": ("init", "join", "upgrade", "uninstall"),
     "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
-    "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
+    "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader", "defaults"),
     "Network commands": ("pod-range",),
     "Backup and recovery commands": ("snapshot", "recover", "restore"),
     "Encryption commands": ("encryption", "rotate-encryption", "ca"),
@@ -115,6 +116,7 @@ for _command in (
 
 
 cluster.add_command(ca)
+cluster.add_command(defaults)
 cluster.add_command(pod_range)
 cluster.add_command(encryption)
 cluster.add_command(rotate_encryption)

@@ -1,0 +1,1 @@
+../../installer/files/upgrade-facts.sh

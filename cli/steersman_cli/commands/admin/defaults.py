@@ -1,0 +1,123 @@
+"""`steer cluster defaults`: the defaults that only new clusters get, because they change what applications see."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Any, Final, NamedTuple
+
+import click
+
+from steersman.client import AsyncClient
+from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Service
+from steersman.types.storage import PersistentVolume, StorageClass
+from steersman_cli.framework.output import format_option, print_json, print_line
+from steersman_cli.framework.session import Session
+from steersman_cli.machine import versions
+from steersman_common import nodebalancer, trash
+from steersman_common.clusteridentity import CREATED_BY_VERSION
+
+
+async def _forecast_trash(client: AsyncClient) -> list[str]:
+    classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
+    settings = KubeObject(metadata=ObjectMeta(annotations={trash.PERIOD: trash.DEFAULT_PERIOD}))
+    effects = []
+    for volume in await client.list(PersistentVolume):
+        storage_class, claim = classes.get(volume.spec.storage_class_name), volume.spec.claim_ref
+        if trash.period_of(volume, storage_class, settings) != trash.period_of(volume, storage_class, None):
+            name = f"pvc/{claim.name} -n {claim.namespace}" if claim else f"pv/{volume.name}"
+            effects.append(f"{name} keeps up to {volume.spec.capacity['storage']} of disk space after its deletion")
+    return effects
+
+
+async def _forecast_load_balancers(client: AsyncClient) -> list[str]:
+    return [
+        f"service/{service.name} -n {service.namespace} can become reachable on the nodes at "
+        + nodebalancer.format_ports(nodebalancer.port_name(port.port, port.protocol) for port in service.spec.ports)
+        for service in await client.list(Service)
+        if service.spec.type == "LoadBalancer" and not service.status.load_balancer.ingress
+    ]
+
+
+class Default(NamedTuple):
+    """An annotation that clusters have on kube-system if they record version `since` or a newer one as their creator."""
+
+    since: str
+    annotation: str
+    value: str
+    description: str
+    forecast: Callable[[AsyncClient], Awaitable[list[str]]]
+    required_kind: str = "Namespace"
+
+
+DEFAULTS: Final = {
+    "load-balancer-on-nodes": Default(
+        "0.3.0",
+        nodebalancer.ENABLED,
+        "true",
+        "If the cluster has no address pool, LoadBalancer Services are served at the nodes' own addresses",
+        _forecast_load_balancers,
+    ),
+    "volume-trash": Default(
+        "0.3.0",
+        trash.PERIOD,
+        trash.DEFAULT_PERIOD,
+        f"The data of deleted volumes can be restored for {trash.DEFAULT_PERIOD}",
+        _forecast_trash,
+        trash.TrashedVolume.KIND,
+    ),
+}
+
+
+async def review(client: AsyncClient, adopt: tuple[str, ...] = ()) -> dict[str, Any]:
+    """Forecast the newer defaults, and adopt the named ones. An administrator's own setting is never replaced."""
+    settings = (await client.get(Namespace, trash.SETTINGS_NAMESPACE)).metadata.annotations
+    created_by = settings.get(CREATED_BY_VERSION, "")
+    oldest = min(versions.running((await client.cluster_status()).version, await client.list(Node)))
+    kinds = {info.kind for info in await client.kinds()}
+    rows = []
+    for name, default in DEFAULTS.items():
+        since, current = versions.parse(default.since), settings.get(default.annotation)
+        if name in adopt and current not in (None, default.value):
+            raise click.ClickException(
+                f"nothing was changed, because {name} has your own setting {current!r}. To remove it, run `steer annotate "
+                f"namespace {trash.SETTINGS_NAMESPACE} {default.annotation}-`"
+            )
+        if name in adopt and (oldest < since or default.required_kind not in kinds):
+            raise click.ClickException(f"nothing was changed: upgrade all members and agents before you adopt {name}")
+        if name in adopt or (current is None and versions.parse(created_by) < since):
+            forecast = await default.forecast(client)
+            rows.append(
+                {"name": name, "description": default.description, "forecast": forecast, "adopted": name in adopt}
+            )
+    if annotations := {DEFAULTS[name].annotation: DEFAULTS[name].value for name in adopt}:
+        await client.patch(Namespace, trash.SETTINGS_NAMESPACE, {"metadata": {"annotations": annotations}})
+    return {"createdByVersion": created_by, "defaults": rows}
+
+
+@click.command()
+@click.option("--adopt", multiple=True, type=click.Choice(list(DEFAULTS)), help="Turn this default on.")
+@format_option
+@click.pass_obj
+def defaults(session: Session, adopt: tuple[str, ...], output: str) -> None:
+    """List and adopt the defaults that are newer than the cluster.
+
+    An upgrade does not turn on a default that could change what applications see. This command lists each such default
+    with the objects that it would affect. Upgrade all hosts before you adopt one.
+
+    \b
+    Examples:
+      steer cluster defaults
+      steer cluster defaults --adopt volume-trash
+    """
+    result = session.run(lambda client: review(client, adopt))
+    if output == "json":
+        print_json(result)
+        return
+    print_line(f"The cluster was created by version {result['createdByVersion'] or '0.3.0 or older'}.")
+    for row in result["defaults"]:
+        print_line(f"{row['name']}: {row['description']}.")
+        for effect in row["forecast"] or ["No existing object is affected."]:
+            print_line(f"    {effect}")
+        print_line("  Adopted." if row["adopted"] else f"  To adopt it: steer cluster defaults --adopt {row['name']}")
+    if not result["defaults"]:
+        print_line("There are no newer defaults to adopt.")

@@ -1,0 +1,99 @@
+"""The checks of `steer cluster upgrade`: which credentials they use, what they print, and when they stop the command."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import click
+import msgspec
+
+from installer import member, units
+from installer.host import Host, Layout
+from installer.upgradecheck import hosts
+from installer.upgradecheck.report import Report, examine
+from installer.upgradecheck.table import NAMES
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock
+from steersman.version import VERSION
+from steersman_cli.framework.output import print_json
+from steersman_common.terminal import printable
+
+
+@dataclass(frozen=True, slots=True)
+class Checks:
+    """How to reach a cluster and its hosts, and which checks may not stop the upgrade."""
+
+    connect: Callable[[], AsyncClient]
+    ignored: Sequence[str]
+    ssh: Sequence[str]
+    facts: Mapping[str, hosts.HostFacts] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        if unknown := set(self.ignored) - NAMES:
+            message = f"{min(unknown)!r} is not one of {', '.join(sorted(NAMES))}"
+            raise click.BadParameter(message, param_hint="--ignore-check")
+
+    def on_control_host(self) -> Checks | None:
+        """Use this host's facts and its member's certificate. None without a member or without root."""
+        if sys.platform != "linux" or os.geteuid() != 0 or not (flags := units.installed_flags(Layout(), units.MEMBER)):
+            return None
+        host, addresses = Host(units.installed_layout(Layout())), [member.grpc_address(flags)]
+        facts = {flags.get("--name"): hosts.read()}
+        return replace(self, connect=lambda: member.connect_async(host, addresses), facts=facts)
+
+    def _run(self, *, start: bool) -> Report:
+        async def run() -> Report:
+            async with self.connect() as client:
+                now = SystemClock().now()
+                return await examine(client, now, facts=self.facts, ssh=self.ssh, ignored=self.ignored, start=start)
+
+        click.echo(f"Checking the cluster for an upgrade to version {VERSION}", err=True)
+        return asyncio.run(run())
+
+    def show(self, output: str) -> None:
+        """Print the report. Raises ClickException if it has errors or is incomplete."""
+        report = self._run(start=False)
+        if output == "json":
+            print_json(msgspec.to_builtins(report))
+        else:
+            click.echo(
+                "\n".join(map(printable, report.lines())) or "The checks found nothing that the upgrade affects."
+            )
+        if report.errors:
+            raise click.ClickException(f"the upgrade would break applications: {', '.join(report.errors)}")
+        if report.not_checked:
+            raise click.ClickException("no error was found, but some checks are incomplete")
+
+    def before_upgrade(self, override: str, *, start: bool = True) -> list[str]:
+        """Print the report and return its lines. Raises ClickException if the upgrade must not begin."""
+        report = self._run(start=start)
+        lines = list(map(printable, report.lines()))
+        if report.errors and report.in_progress:
+            lines.append("The upgrade continues despite these errors, because it has already begun.")
+        for line in lines:
+            click.echo(line, err=True)
+        if report.stops_upgrade:
+            raise click.ClickException(
+                "nothing was upgraded, because applications would break. Fix the errors, or accept them with "
+                f"`{override}={','.join(report.errors)}`"
+            )
+        return lines
+
+    def before_host(self, host: Host) -> None:
+        if checks := self.on_control_host():
+            steer = Path(sys.prefix, "bin", "steer")  # the host's current release may not know the flag
+            if lines := checks.before_upgrade(f"sudo {steer} cluster upgrade --ignore-check"):
+                host.warnings.append("\n".join(lines))
+        else:
+            host.progress("the upgrade checks do not run on a node: they run on the control hosts")
+
+    def before_playbook(self, *, start: bool) -> None:
+        """Standard input has each host's facts, as a JSON object."""
+        facts = {name: hosts.HostFacts(output) for name, output in json.load(sys.stdin).items()}
+        replace(self, facts=facts).before_upgrade("-e ignore_checks", start=start)

@@ -1,0 +1,126 @@
+"""Runs the checks, and decides whether an upgrade may begin.
+
+Only the first host of an upgrade can be stopped, because a half-upgraded cluster is worse than either release. Each
+host is upgraded by a process of its own, often started by the old release, so the decision is recorded in the cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from installer.upgradecheck import hosts, state
+from installer.upgradecheck.table import CHECKS, KINDS
+from steersman.client import AsyncClient
+from steersman.clock import parse_time, rfc3339
+from steersman.errors import ApiError
+from steersman.types import KubeObject
+from steersman.version import VERSION
+from steersman_cli.machine import versions
+from steersman_common.checks.findings import Status
+
+STARTED: Final = "steersman.io/upgrade-started"  # an annotation of kube-system: "VERSION TIME"
+STARTED_VALID_FOR: Final = dt.timedelta(days=1)  # after that, only mixed versions show that an upgrade is in progress
+OBJECTS_SHOWN: Final = 20
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """A change that applies to the cluster."""
+
+    check: str
+    status: Status
+    message: str
+    objects: list[str]
+    fix: str
+
+
+class Report(msgspec.Struct, rename="camel"):
+    """The findings, and the names of the incomplete checks by the reason why they are incomplete."""
+
+    findings: list[Finding] = []
+    not_checked: dict[str, list[str]] = {}
+    in_progress: bool = False
+
+    @property
+    def errors(self) -> list[str]:
+        return [finding.check for finding in self.findings if finding.status == Status.ERROR]
+
+    @property
+    def stops_upgrade(self) -> bool:
+        return bool(self.errors) and not self.in_progress
+
+    def lines(self) -> Iterator[str]:
+        for finding in sorted(self.findings, key=lambda finding: finding.status != Status.ERROR):
+            yield f"{finding.status}: {finding.check}: {finding.message}."
+            yield from (f"    {name}" for name in finding.objects[:OBJECTS_SHOWN])
+            if len(finding.objects) > OBJECTS_SHOWN:
+                yield f"    and {len(finding.objects) - OBJECTS_SHOWN} more, which `--check -o json` lists"
+            yield f"  Fix: {finding.fix}"
+        for reason, names in self.not_checked.items():
+            yield f"not checked: {', '.join(names)}: {reason}"
+
+
+def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
+    """Run the checks that apply to the cluster's oldest version. The errors of `ignored` checks become warnings."""
+    report = Report()
+    if min(cluster.versions) < min(CHECKS):
+        report.not_checked["the cluster is older than the checks: read the changelog"] = ["version"]
+    if max(cluster.versions) > versions.parse(VERSION):
+        report.not_checked["the cluster is newer than this steer: use the steer of the new release"] = ["version"]
+    for check in (check for last, checks in CHECKS.items() if min(cluster.versions) <= last for check in checks):
+        cluster.gaps.clear()
+        affected: set[state.Affected] = set()
+        try:
+            affected.update(check.find(cluster))
+        except Exception as error:
+            cluster.gaps.add(f"the check failed with {error!r}")
+        for reason in sorted(cluster.gaps):
+            report.not_checked.setdefault(reason, []).append(check.name)
+        if affected:
+            is_error = check.name not in ignored and any(item.breaks for item in affected)
+            objects = [item.description for item in sorted(affected, key=lambda item: (not item.breaks, item))]
+            status = Status.ERROR if is_error else Status.WARNING
+            report.findings.append(Finding(check.name, status, check.change, objects, check.fix))
+    return report
+
+
+def _is_in_progress(cluster: state.Cluster, now: dt.datetime) -> bool:
+    if len(cluster.versions) > 1 and versions.parse(VERSION) in cluster.versions:
+        return True
+    annotations = {item.name: item.metadata.annotations for item in cluster.views("namespaces", KubeObject)}
+    version, _, time = annotations.get("kube-system", {}).get(STARTED, "").partition(" ")
+    with suppress(ValueError):
+        return version == VERSION and now - parse_time(time) < STARTED_VALID_FOR
+    return False
+
+
+async def examine(
+    client: AsyncClient,
+    now: dt.datetime,
+    *,
+    facts: Mapping[str, hosts.HostFacts],
+    ssh: Sequence[str] = (),
+    ignored: Collection[str] = (),
+    start: bool = False,
+) -> Report:
+    """Check a cluster. With `start`, record that the upgrade begins, unless the report stops it."""
+    try:
+        cluster = await state.read(client, KINDS)
+    except ApiError as error:
+        return Report(not_checked={f"cannot read the cluster: {error}": ["all"]})
+    addresses = cluster.members | {node.name: node.internal_ip for node in cluster.nodes}
+    cluster.hosts = await asyncio.to_thread(hosts.read_over_ssh, addresses, ssh) if ssh else dict(facts)
+    report = judge(cluster, ignored)
+    report.in_progress = _is_in_progress(cluster, now)
+    if start and not report.stops_upgrade:
+        try:
+            annotations = {STARTED: f"{VERSION} {rfc3339(now)}"}
+            await client.patch("namespaces", "kube-system", {"metadata": {"annotations": annotations}})
+        except ApiError as error:
+            report.not_checked[f"cannot record the upgrade's start, so each host decides again: {error}"] = ["start"]
+    return report

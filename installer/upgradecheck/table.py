@@ -1,0 +1,208 @@
+"""Every upgrade check, with the change that it is about and its fix."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from control.ingress.nginx.values import SETTINGS_KEY
+from installer.upgradecheck import network, nodes, workloads
+from installer.upgradecheck.state import Affected, Cluster
+
+# The kinds that the checks read, each with a field selector.
+KINDS: Final = dict.fromkeys(
+    (
+        *workloads.KINDS,
+        *("namespaces", "services", "csinodes", "clusterroles", "pythonpolicies.steersman.io"),
+        *(f"{kind}.networking.k8s.io" for kind in ("ingresses", "ingressclasses", "networkpolicies", "servicecidrs")),
+        *(f"{kind}.gateway.networking.k8s.io" for kind in ("gateways", "gatewayclasses", *network.ROUTES)),
+    ),
+    "",
+) | {"configmaps": f"metadata.name={SETTINGS_KEY.partition('/')[2]}"}
+
+
+class Check(NamedTuple):
+    """A change of behaviour. Users pass the function's name to --ignore-check, so it must not be renamed."""
+
+    find: Callable[[Cluster], Iterable[Affected]]
+    change: str
+    fix: str
+
+    @property
+    def name(self) -> str:
+        return self.find.__name__.replace("_", "-")
+
+
+# By the last version that has the old behaviour.
+CHECKS: Final = {
+    (0, 2, 0): (
+        Check(
+            nodes.eviction,
+            "Nodes evict pods when memory, disk space or inodes run low",
+            "free some space, or give the upgraded agent lower thresholds with --eviction-hard",
+        ),
+        Check(
+            nodes.reserved_memory,
+            "Nodes reserve memory for the agent. Running pods stay, but their replacements may not fit",
+            "lower the requests with `steer set resources`, or give the upgraded agent a smaller --kube-reserved",
+        ),
+        Check(
+            nodes.pod_pids,
+            "The number of processes and threads in a pod is limited",
+            "give the upgraded agent a higher --pod-max-pids",
+        ),
+        Check(
+            nodes.node_lease,
+            "The node lease grows with the cluster, so an old member would replace fenced pods too early",
+            "restart all members with this --node-lease first",
+        ),
+        Check(
+            nodes.node_labels,
+            "CSI drivers can no longer add reserved labels to a node. Existing labels stay",
+            "for each new node, run `steer label node NAME KEY=VALUE`",
+        ),
+        Check(
+            nodes.firewall,
+            "Agents open node ports, host ports, load balancers and Ingresses in the host's firewall",
+            "to manage the rules yourself, give the upgraded agent --no-manage-firewall",
+        ),
+        Check(
+            nodes.pod_network_sources,
+            "Docker's containers can no longer send to pod IPs and cluster IPs",
+            "if they need to, give the upgraded members --pod-network-allowed-sources CIDR",
+        ),
+        Check(
+            nodes.inventory_flags,
+            "The installer sets some flags itself",
+            "remove them from control_flags and node_flags",
+        ),
+        Check(
+            nodes.registry_roles,
+            "Teams can push images to their own namespace, and no longer need a role that can replace any image",
+            "after the upgrade, unbind this role from users who are not administrators",
+        ),
+        Check(
+            workloads.pod_os,
+            "Nodes reject new pods that name another operating system than Linux",
+            "remove the pod's spec.os and its label kubernetes.io/os with `steer edit OBJECT`",
+        ),
+        Check(
+            workloads.apparmor,
+            "AppArmor profiles are enforced. New pods do not start on a node that lacks their profile",
+            "run `sudo apt install apparmor` and load the profiles, or remove appArmorProfile and its annotation",
+        ),
+        Check(
+            workloads.selinux,
+            "Nodes with SELinux apply seLinuxOptions",
+            "check that the labels allow what the pods do, or remove them with `steer edit OBJECT`",
+        ),
+        Check(
+            workloads.init_containers,
+            "Init containers run again when their node reboots",
+            "make sure that they can run more than once",
+        ),
+        Check(
+            workloads.host_network_probes,
+            "Probes and hooks of hostNetwork pods go to the pod's IP instead of 127.0.0.1",
+            "if the server answers only local clients, set `host: 127.0.0.1` with `steer edit OBJECT`",
+        ),
+        Check(
+            workloads.private_images,
+            "Once a private image is pulled again, only pods with credentials can use it",
+            "if the image is private, add imagePullSecrets to the pod's workload or service account",
+        ),
+        Check(
+            workloads.compose,
+            "Containers stay as they are until `steer compose up` replaces them. They then follow Docker: they run as"
+            " their `user`, and are not restarted without `restart`. On machines, ports on 127.0.0.1 are not "
+            "published, and bind-mounted data directories become claims",
+            "add `restart: unless-stopped`, add `deploy.update_config` for rolling updates, and check who owns the "
+            "volumes' files. After all agents are upgraded, run `steer compose up --force-recreate`, which refuses to"
+            " discard data",
+        ),
+        Check(
+            workloads.policy_sandbox,
+            "PythonPolicies can no longer use files, the network, threads or processes",
+            "move the data into the policy's source, and run `steer policy apply FILE`",
+        ),
+        Check(
+            network.proxy_backends,
+            "ExternalName backends and auth-url cannot reach loopback, link-local or pod addresses",
+            "steer annotate namespace NAMESPACE steersman.io/proxy-allowed-cidrs=ADDRESS/32",
+        ),
+        Check(
+            network.shared_hosts,
+            "An Ingress that takes requests from another namespace stays, but is refused if it is recreated",
+            "on the objects that share the host, run `steer annotate OBJECT steersman.io/share-hosts-with=NAMESPACE`",
+        ),
+        Check(
+            network.ingress_paths,
+            "Paths match as in ingress-nginx, so these match more requests: /api also matches /apis",
+            "use the path type Prefix, and give regular expressions a host of their own",
+        ),
+        Check(
+            network.hsts,
+            "Ingresses of the class nginx send Strict-Transport-Security for a year, including subdomains",
+            "if a subdomain needs HTTP: steer create configmap ingress-settings -n kube-system "
+            "--from-literal=hsts=false",
+        ),
+        Check(
+            network.cors,
+            "With the CORS origin *, browsers no longer send credentials",
+            "steer annotate OBJECT --overwrite nginx.ingress.kubernetes.io/cors-allow-origin=https://ORIGIN",
+        ),
+        Check(
+            network.basic_auth,
+            "Basic authentication removes the header Authorization",
+            "if the backend reads that header, let the backend check the password instead",
+        ),
+        Check(
+            network.proxy_source,
+            "Envoy connects to other nodes' pods from the .0 address of its pod range instead of .1",
+            "add these addresses to the policy's ipBlocks with `steer edit OBJECT`",
+        ),
+        Check(
+            network.gateway_ports,
+            "Gateways at the shared address cannot listen on the ports of the mesh and the agent",
+            "move the listener to another port with `steer edit OBJECT`",
+        ),
+        Check(
+            network.gateway_tls,
+            "A Gateway's spec.tls is enforced",
+            "check that clients have certificates, or remove the field with `steer edit OBJECT`",
+        ),
+        Check(
+            network.route_backends,
+            "A TCPRoute, TLSRoute or UDPRoute drops the connections that an invalid backend would get",
+            "correct or remove the backend that `steer describe OBJECT` names",
+        ),
+        Check(
+            network.load_balancer_pool,
+            "A load balancer address outside the pool is replaced",
+            "add the address to --load-balancer-addresses of every member",
+        ),
+        Check(
+            network.mesh_self_calls,
+            "A mesh pod that calls its own Service can reach any endpoint",
+            "if a pod must reach itself, use localhost",
+        ),
+        Check(
+            network.trace_collectors,
+            "A collector outside kube-system receives only the mesh traces of its own namespace",
+            "steer label namespace NAMESPACE steersman.io/collects-traces=true",
+        ),
+        Check(
+            network.service_cidrs,
+            "ServiceCIDRs add ranges for cluster IPs",
+            "if you do not want the range used, run `steer delete OBJECT`",
+        ),
+    ),
+    (0, 3, 0): (
+        Check(
+            workloads.sidecar_storage,
+            "A pod in which only sidecars have an ephemeral-storage limit is evicted when they exceed it",
+            "if the limit is too small, raise it with `steer edit OBJECT`",
+        ),
+    ),
+}
+NAMES: Final = frozenset(check.name for checks in CHECKS.values() for check in checks)

@@ -1,0 +1,150 @@
+"""The upgrade checks of pods, pod templates and policies."""
+
+from __future__ import annotations
+
+import ast
+import copy
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from control.registry.kinds.pods import lifecycle
+from installer.upgradecheck.state import Affected, Cluster, label
+from node.pods import admission, storage
+from steersman.manifests import Document
+from steersman.types import KubeObject, Pod
+from steersman_cli.compose.convert import PROJECT
+from steersman_common.podresources import sidecars
+
+KINDS: Final = (
+    *("pods", "replicationcontrollers", "jobs.batch", "cronjobs.batch"),
+    *("deployments.apps", "replicasets.apps", "statefulsets.apps", "daemonsets.apps"),
+)
+# Names in a policy's source that suggest files, the network, threads or processes.
+IO_NAMES: Final = frozenset(
+    (
+        *("open", "read_text", "read_bytes", "write_text", "listdir", "urlopen", "HTTPConnection", "HTTPSConnection"),
+        *("socket", "requests", "httpx", "aiohttp", "subprocess", "threading", "sqlite3"),
+    )
+)
+
+
+class Workload(NamedTuple):
+    """The object that a user edits, the next pod that it creates, and the nodes on which its pods run now."""
+
+    label: str
+    pod: Pod
+    nodes: set[str]
+
+
+def _is_finished(document: Document) -> bool:
+    status = document.get("status", {})
+    conditions = {condition["type"] for condition in status.get("conditions") or () if condition["status"] == "True"}
+    return status.get("phase") in ("Succeeded", "Failed") or bool(conditions & {"Complete", "Failed"})
+
+
+def running_pods(cluster: Cluster) -> list[Pod]:
+    return [Pod.from_dict(pod) for pod in cluster.all("pods") if pod["spec"].get("nodeName") and not _is_finished(pod)]
+
+
+def workloads(cluster: Cluster) -> Iterator[Workload]:
+    documents = {item["metadata"]["uid"]: item for kind in KINDS for item in cluster.all(kind.partition(".")[0])}
+    objects = {uid: KubeObject.from_dict(document) for uid, document in documents.items()}
+    controllers = {uid: obj.metadata.controller for uid, obj in objects.items()}
+    owners = {uid: owner.uid for uid, owner in controllers.items() if owner and owner.uid in objects}
+    nodes = defaultdict(set)
+    for pod in running_pods(cluster):
+        parent = owners.get(pod.uid, pod.uid)
+        nodes[owners.get(parent, parent)].add(pod.spec.node_name)
+    for uid, document in documents.items():
+        if uid not in owners and not _is_finished(document):
+            spec = document["spec"].get("jobTemplate", document)["spec"]
+            template = {"metadata": {}} | copy.deepcopy(spec.get("template", document))
+            lifecycle.prepare(template)
+            yield Workload(label(document["kind"], objects[uid]), Pod.from_dict(template), nodes[uid])
+
+
+def pod_os(cluster: Cluster) -> Iterator[Affected]:
+    for name, pod, nodes in workloads(cluster):
+        selects_linux = pod.spec.node_selector.get(admission.OS_LABEL, admission.NODE_OS) == admission.NODE_OS
+        if admission.os_rejection(pod) and selects_linux:
+            yield Affected(name, breaks=bool(nodes))
+
+
+def apparmor(cluster: Cluster) -> Iterator[Affected]:
+    for name, pod, nodes in workloads(cluster):
+        if admission.needs_apparmor(pod):
+            yield Affected(name)
+            profiles = {context.apparmor_profile for context in admission.security_contexts(pod)} - {""}
+            for node, facts in cluster.facts(nodes or [node.name for node in cluster.nodes]):
+                if facts.values("apparmor_enabled") != ["Y"] or not facts.values("apparmor_parser"):
+                    yield Affected(f"{name}: {node} has no AppArmor", breaks=bool(nodes))
+                elif missing := profiles - set(facts.values("apparmor_profile")):
+                    yield Affected(f"{name}: {node} has not loaded {min(missing)}", breaks=bool(nodes))
+
+
+def selinux(cluster: Cluster) -> Iterator[Affected]:
+    for name, pod, _ in workloads(cluster):
+        if any(context.selinux for context in admission.security_contexts(pod)):
+            yield Affected(name)
+
+
+def init_containers(cluster: Cluster) -> Iterator[Affected]:
+    for name, pod, _ in workloads(cluster):
+        if len(pod.spec.init_containers) > len(sidecars(pod)) and PROJECT not in pod.metadata.labels:
+            yield Affected(name)
+
+
+def host_network_probes(cluster: Cluster) -> Iterator[Affected]:
+    for name, pod, _ in workloads(cluster):
+        for container in (*pod.spec.containers, *sidecars(pod)) if pod.spec.host_network else ():
+            fields = container.to_dict() | container.to_dict().get("lifecycle", {})
+            for key in fields.keys() & {"livenessProbe", "readinessProbe", "startupProbe", "postStart", "preStop"}:
+                actions = filter(None, map(fields[key].get, ("httpGet", "tcpSocket", "grpc")))
+                if any(not action.get("host") for action in actions):
+                    yield Affected(name)
+
+
+def private_images(cluster: Cluster) -> Iterator[Affected]:
+    """Pods are read instead of templates, because they include the pull Secrets of their service account."""
+    pods = running_pods(cluster)
+    uses = [(pod, container.image) for pod in pods for container in (*pod.spec.init_containers, *pod.spec.containers)]
+    with_credentials = {image for pod, image in uses if pod.spec.image_pull_secrets}
+    for pod, image in uses:
+        if image in with_credentials and not pod.spec.image_pull_secrets:
+            yield Affected(f"{label('pod', pod)}: other pods have credentials for {image}")
+
+
+def compose(cluster: Cluster) -> Iterator[Affected]:
+    for _, pod, _ in workloads(cluster):
+        if project := pod.metadata.labels.get(PROJECT):
+            yield Affected(f"project {project}")
+
+
+def sidecar_storage(cluster: Cluster) -> Iterator[Affected]:
+    def has_only_sidecar_limits(pod: Pod) -> bool:
+        groups = (sidecars(pod), pod.spec.containers)
+        in_sidecar, in_regular = (any(storage.RESOURCE in item.resources.limits for item in group) for group in groups)
+        return in_sidecar and not in_regular
+
+    yield from (Affected(name) for name, pod, _ in workloads(cluster) if has_only_sidecar_limits(pod))
+    for pod in filter(has_only_sidecar_limits, running_pods(cluster)):
+        usage = {
+            container["name"]: sum(container.get(part, {}).get("usedBytes", 0) for part in ("rootfs", "logs"))
+            for stats in cluster.summary(pod.spec.node_name).get("pods", ())
+            if stats["podRef"]["uid"] == pod.uid
+            for container in stats["containers"]
+        }
+        if message := storage.exceeded(pod, usage, {}):
+            yield Affected(f"{label('pod', pod)}: {message}", breaks=True)
+
+
+def policy_sandbox(cluster: Cluster) -> Iterator[Affected]:
+    for policy in cluster.all("pythonpolicies"):
+        names = set()
+        for node in ast.walk(ast.parse(policy["spec"]["source"])):
+            match node:
+                case ast.Call(ast.Name(name) | ast.Attribute(attr=name)) | ast.alias(name) | ast.ImportFrom(str(name)):
+                    names.add(name)
+        if suspects := names & IO_NAMES:
+            yield Affected(f"pythonpolicy/{policy['metadata']['name']} uses {', '.join(sorted(suspects))}", breaks=True)

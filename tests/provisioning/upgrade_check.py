@@ -1,0 +1,80 @@
+"""The upgrade checks against a real cluster of version 0.2.0, installed by its own playbook. Runs on demand, as root:
+
+STEERSMAN_OLD_CHECKOUT=CHECKOUT_WITH_A_BUILT_RELEASE pytest tests/provisioning/upgrade_check.py
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.provisioning.plays import RELEASE, ROOT, Site
+from tests.unit.installer.test_upgradecheck import CASES, UNAFFECTED
+
+HOSTS = (1, 1)
+OLD = Path(os.environ["STEERSMAN_OLD_CHECKOUT"])
+pytestmark = [pytest.mark.timeout(1800), pytest.mark.skipif((OLD / "installer").exists(), reason="needs version 0.2.0")]
+GROUPS = {
+    "apps/v1": ("Deployment",),
+    "batch/v1": ("CronJob",),
+    "networking.k8s.io/v1": ("Ingress", "NetworkPolicy", "ServiceCIDR"),
+    "gateway.networking.k8s.io/v1": ("Gateway", "TCPRoute"),
+    "rbac.authorization.k8s.io/v1": ("ClusterRole",),
+    "storage.k8s.io/v1": ("CSINode",),
+    "steersman.io/v1": ("PythonPolicy",),
+}
+
+
+def apply(site: Site, documents: list[dict]) -> None:
+    versions = {kind: version for version, kinds in GROUPS.items() for kind in kinds}
+    path = site.home / "objects.yaml"
+    path.write_text(yaml.safe_dump_all({"apiVersion": versions.get(item["kind"], "v1")} | item for item in documents))
+    site.steer("apply", "-f", str(path))
+
+
+def check(site: Site) -> dict[str, str]:
+    ssh = shlex.join([*site.lab.ssh(site.topology.controls[0], "")[:-2], "root@{address}"])
+    steer = (str(ROOT / ".venv/bin/steer"), "--config", str(site.secrets / "config.yaml"))
+    done = site.run(*steer, "cluster", "upgrade", "--check", "--ssh", ssh, "-o", "json")
+    assert done.stdout, done.stderr
+    report = json.loads(done.stdout)
+    results = {finding["check"]: finding["status"] for finding in report["findings"]}
+    assert report["notChecked"] == {}
+    assert done.returncode == ("error" in results.values())
+    return results
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _old_cluster(site: Site) -> None:
+    del site.inventory["all"]["children"]["monitoring"]
+    site.must_play(str(OLD / "ansible/site.yml"), steersman_release=str(OLD / RELEASE.relative_to(ROOT)))
+    apply(site, UNAFFECTED)
+
+
+@pytest.mark.parametrize("count", [0, 10, len(CASES)])
+def test_exactly_the_changes_that_apply_are_named(site: Site, count: int) -> None:
+    names = list(CASES)[:count]
+    if names:
+        apply(site, [document for name in names for document in CASES[name]])
+    assert set(check(site)) == set(names)
+
+
+def test_errors_stop_the_command_and_the_playbook_until_they_are_accepted(site: Site) -> None:
+    apply(site, CASES["proxy-backends"])
+    errors = ",".join(name for name, status in check(site).items() if status == "error")
+    control = site.topology.controls[0]
+    directory = site.topology.host_directory(control) / "opt/new"
+    directory.mkdir()
+    subprocess.run(["tar", "-xzf", RELEASE, "-C", directory], check=True)
+    assert "nothing was upgraded" in site.on(control, "! /opt/new/bin/steer cluster upgrade 2>&1")
+    assert f"-e ignore_checks={errors}" in site.play("upgrade.yml").one_line
+    assert "0.2.0" in site.on(control, "cat /opt/steersman/current/VERSION")
+    site.on(control, f"/opt/new/bin/steer cluster upgrade --ignore-check={errors}")
+    assert "it has already begun" in site.must_play("upgrade.yml").one_line
+    assert "Adopted" in site.steer("cluster", "defaults", "--adopt", "volume-trash")

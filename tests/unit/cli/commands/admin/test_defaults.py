@@ -1,0 +1,59 @@
+"""`steer cluster defaults`."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import click
+import pytest
+
+from control.member import bootstrap
+from steersman.version import VERSION
+from steersman_cli.commands.admin.defaults import DEFAULTS, review
+from steersman_common import trash
+from steersman_common.clusteridentity import CREATED_BY_VERSION
+from tests.unit.control.member.test_bootstrap import new_cluster
+
+
+@pytest.fixture(autouse=True)
+def current_member(monkeypatch):
+    async def status(_client):
+        return SimpleNamespace(version=VERSION)
+
+    monkeypatch.setattr("steersman.AsyncClient.cluster_status", status)
+
+
+async def cluster(old_settings=None, **options):
+    _, client = new_cluster()
+    if old_settings is not None:
+        metadata = {"name": "kube-system", "annotations": old_settings}
+        await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+    await bootstrap.ensure(client, "10.96.0.0/16", "10.96.0.10", **options)
+    return client
+
+
+async def settings(client):
+    return (await client.get("namespaces", "kube-system"))["metadata"].get("annotations", {})
+
+
+async def test_a_new_cluster_records_its_version_and_has_nothing_to_adopt():
+    assert await review(await cluster()) == {"createdByVersion": VERSION, "defaults": []}
+
+
+async def test_adopting_every_default_gives_the_settings_of_a_new_cluster():
+    old, new = await cluster({}), await cluster(balance_on_nodes=True)
+    spec = {"type": "LoadBalancer", "ports": [{"port": 5432}]}
+    await old.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": spec})
+    forecasts = [row["forecast"] for row in (await review(old))["defaults"]]
+    assert forecasts == [["service/db -n default can become reachable on the nodes at 5432/TCP"], []]
+    assert await settings(old) == {}
+    await review(old, tuple(DEFAULTS))
+    assert await settings(old) | {CREATED_BY_VERSION: VERSION} == await settings(new)
+    assert await review(old) == {"createdByVersion": "", "defaults": []}
+
+
+async def test_an_administrators_setting_is_kept():
+    client = await cluster({trash.PERIOD: "0"})
+    with pytest.raises(click.ClickException, match="your own setting"):
+        await review(client, tuple(DEFAULTS))
+    assert await settings(client) == {trash.PERIOD: "0"}

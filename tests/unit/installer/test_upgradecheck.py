@@ -1,0 +1,149 @@
+"""What the upgrade checks report, and when they stop an upgrade."""
+
+from __future__ import annotations
+
+import datetime as dt
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+import yaml
+
+from control.controllers.network import loadbalancer
+from control.member import bootstrap
+from installer.upgradecheck import hosts
+from installer.upgradecheck.hosts import HostFacts
+from installer.upgradecheck.report import examine, judge
+from installer.upgradecheck.state import Cluster
+from installer.upgradecheck.table import KINDS
+from steersman.version import VERSION
+from tests.unit.control.member.test_bootstrap import new_cluster
+
+CASES = yaml.safe_load(Path(__file__).with_name("upgrade_cases.yaml").read_text())
+UNAFFECTED = CASES.pop("unaffected")
+NODE = {
+    "kind": "Node",
+    "metadata": {"name": "node-1"},
+    "spec": {"podCIDR": "10.244.1.0/24"},
+    "status": {"capacity": {"memory": "1Gi"}},
+}
+CLASS = {"kind": "GatewayClass", "metadata": {"name": "steersman"}, "spec": {"controllerName": "steersman.io/gateway"}}
+UNIT = "control_unit=ExecStart=/bin/steer-control run \\\ncontrol_unit=  --load-balancer-addresses 192.0.2.0/28\n"
+NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
+
+
+def old_cluster(*objects, facts="", free_percent=50, **summary):
+    documents = {kind.partition(".")[0]: [] for kind in (*KINDS, "nodes")}
+    for item in (NODE, CLASS, *UNAFFECTED, *objects):
+        plural = min((name for name in documents if name.startswith(item["kind"].lower()[:-1])), key=len)
+        metadata = {"namespace": "default", "uid": item["metadata"]["name"]} | item["metadata"]
+        documents[plural].append(item | {"metadata": metadata})
+    disk = {"availableBytes": free_percent, "capacityBytes": 100, "inodesFree": 0, "inodes": 0}  # as on btrfs
+    summary["node"] = {"memory": {"availableBytes": 1 << 29}, "fs": disk, "runtime": {"imageFs": disk}}
+    return Cluster({(0, 2, 0)}, {"node-1": ""}, documents, {"node-1": summary}, {"node-1": HostFacts(UNIT + facts)})
+
+
+def results(cluster):
+    report = judge(cluster)
+    assert not report.not_checked
+    return {finding.check: finding.status for finding in report.findings}
+
+
+def pod(*, metadata=None, memory="1Mi", **spec):
+    containers = [{"name": "app", "image": "app", "resources": {"requests": {"memory": memory}}}]
+    spec |= {"nodeName": "node-1", "containers": containers}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "app", **(metadata or {})}, "spec": spec}
+
+
+def balancer(address, manager=loadbalancer.NAME):
+    fields = [{"manager": manager, "fieldsV1": {"f:status": {"f:loadBalancer": {"f:ingress": {}}}}}]
+    status = {"loadBalancer": {"ingress": [{"ip": address}]}}
+    return {"kind": "Service", "metadata": {"name": "lb", "managedFields": fields}, "status": status}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_only_the_matching_check_reports_an_object(name):
+    assert list(results(old_cluster(*CASES[name]))) == [name]
+
+
+CONFINED = pod(securityContext={"appArmorProfile": {"type": "Localhost", "localhostProfile": "strict"}})
+APPARMOR = "apparmor_enabled=Y\napparmor_parser=/sbin/apparmor_parser\n"
+FULL_SIDECAR = {"podRef": {"uid": "logger"}, "containers": [{"name": "side", "rootfs": {"usedBytes": 2 << 20}}]}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [
+        (old_cluster(free_percent=15), {}),
+        (old_cluster(free_percent=14), {"eviction": "error"}),
+        (old_cluster(free_percent=14, facts="node_flags=--offline --eviction-hard 'imagefs.available<5%'"), {}),
+        (old_cluster(pod(memory="668Mi")), {}),
+        (old_cluster(pod(memory="669Mi")), {"reserved-memory": "warning"}),
+        (old_cluster(threads={"pod/app": 16384}), {"pod-pids": "error"}),
+        (old_cluster(threads={"pod/app": 16384}, facts="node_flags=--pod-max-pids=-1"), {}),
+        (old_cluster(facts="firewall=Status: inactive\nfirewall=not running"), {}),
+        (old_cluster(facts="firewall=Status: active"), {"firewall": "warning"}),
+        (old_cluster(facts="interface=docker0"), {"pod-network-sources": "warning"}),
+        (old_cluster(facts="node_flags=--data-dir /data"), {"inventory-flags": "error"}),
+        (old_cluster(balancer("192.0.2.15")), {}),
+        (old_cluster(balancer("192.0.2.16")), {"load-balancer-pool": "error"}),
+        (old_cluster(balancer("192.0.2.16", "metallb")), {}),
+        (old_cluster(CONFINED, facts=APPARMOR), {"apparmor": "error"}),
+        (old_cluster(CONFINED, facts=APPARMOR + "apparmor_profile=strict"), {"apparmor": "warning"}),
+        (old_cluster(CONFINED | {"status": {"phase": "Succeeded"}}), {}),
+        (old_cluster(*CASES["sidecar-storage"], pods=[FULL_SIDECAR]), {"sidecar-storage": "error"}),
+    ],
+)
+def test_usage_and_host_facts_decide_the_result(cluster, expected):
+    assert results(cluster) == expected
+
+
+def test_a_large_cluster_with_fenced_pods_needs_a_longer_lease():
+    fenced = pod(metadata={"annotations": {"steersman.io/fencing": "lease"}})
+    assert results(old_cluster(fenced, *[NODE] * 399)) == {"node-lease": "error"}
+
+
+def test_changes_that_the_cluster_already_has_are_not_reported():
+    cluster = old_cluster(*CASES["proxy-backends"], *CASES["sidecar-storage"])
+    cluster.versions = {(0, 3, 0)}
+    assert results(cluster) == {"sidecar-storage": "warning"}
+
+
+def test_incomplete_checks_are_named_and_do_not_stop_the_upgrade():
+    cluster = old_cluster({"kind": "PythonPolicy", "metadata": {"name": "odd"}})
+    cluster.documents["servicecidrs"], cluster.summaries["node-1"] = "forbidden", "it is off"
+    cluster.hosts = hosts.read_over_ssh({"node-1": ""}, ["sh", "-c", "echo no route to {name} >&2; exit 255"])
+    report = judge(cluster)
+    assert report.not_checked == {
+        "cannot list servicecidrs: forbidden": ["service-cidrs"],
+        "cannot read the usage of node node-1: it is off": ["eviction", "pod-pids"],
+        "cannot examine host node-1: no route to node-1": ["firewall", "pod-network-sources"],
+        "the check failed with KeyError('spec')": ["policy-sandbox"],
+    }
+    assert not report.stops_upgrade
+
+
+async def test_errors_stop_only_the_beginning_of_an_upgrade(monkeypatch):
+    async def old_status(_client):
+        return SimpleNamespace(version="0.2.0", members=[])
+
+    async def no_page(*_arguments):
+        return 0, "no agent"
+
+    async def stops(hours, **options):
+        return (await examine(client, NOW + dt.timedelta(hours=hours), facts={}, **options)).stops_upgrade
+
+    _, client = new_cluster()
+    monkeypatch.setattr(type(client), "cluster_status", old_status)
+    monkeypatch.setattr("steersman_cli.machine.nodepages.read", no_page)
+    await bootstrap.ensure(client, "10.96.0.0/16", "10.96.0.10")
+    await client.create(pod(os={"name": "windows"}))
+    assert await stops(0, start=True)
+    assert not await stops(0, ignored=["pod-os"])
+    assert await stops(0, start=True, ignored=["hsts"])
+    assert not await stops(0, start=True, ignored=["pod-os"])
+    assert not await stops(23)
+    assert await stops(25)
+    upgraded = {"nodeInfo": {"kubeletVersion": f"v1.37.0+steersman.{VERSION}"}}
+    await client.create(NODE | {"apiVersion": "v1", "status": upgraded})
+    assert not await stops(25)
