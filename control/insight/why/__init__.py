@@ -26,6 +26,7 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from control.ingress.gateway.definitions import GROUP
 from control.insight.why import (
     absent,
     anything,
@@ -167,10 +168,10 @@ def _examine(view: View, resource: Resource, document: Document) -> Iterator[Exp
     if resource.kind == "Ingress" and resource.group == "networking.k8s.io":
         yield from ingresses.examine(view, document)
         return
-    if (resource.group, resource.kind) == (gateways.GROUP, "HTTPRoute"):
+    if (resource.group, resource.kind) == (GROUP, "HTTPRoute"):
         yield from gateways.examine_route(view, document)
         return
-    if (resource.group, resource.kind) == (gateways.GROUP, "Gateway"):
+    if (resource.group, resource.kind) == (GROUP, "Gateway"):
         yield from gateways.examine_gateway(view, document)
     yield from anything.examine(view, resource, document)
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace as changed
 
+from control.ingress.gateway.definitions import GROUP
 from control.insight.why import certificates, connections, gateways, ingresses, services
 from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, warnings
 from control.insight.why.requests import UNREACHABLE, Request
@@ -23,11 +24,11 @@ from steersman_common.inspections import DEFAULT_PORTS, Url
 
 Document = dict[str, Any]
 INGRESS: Final = "networking.k8s.io/v1/Ingress"
-HTTP_ROUTE: Final = f"{gateways.GROUP}/v1/HTTPRoute"
+HTTP_ROUTE: Final = f"{GROUP}/v1/HTTPRoute"
 KINDS: Final = {  # by the first part of a route's name
     "ingress": INGRESS,
     "httproute": HTTP_ROUTE,
-    "grpcroute": f"{gateways.GROUP}/v1/GRPCRoute",
+    "grpcroute": f"{GROUP}/v1/GRPCRoute",
     "service": "v1/Service",
 }
 NO_ROUTE: Final = "is not served"
