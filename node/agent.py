@@ -230,6 +230,7 @@ class Agent:
         parts.assignments.begin()
         parts.workers.report_all()
         parts.csi.report()
+        parts.image_tracker.session_began()
 
     def changes(self, changes: node_pb2.Changes) -> None:
         """Store changed objects, and wake the parts that they concern. `changes.synced` ends the initial state."""
@@ -256,6 +257,7 @@ class Agent:
 
     def heartbeat_acked(self) -> None:
         self.parts.fencer.lease_renewed()
+        self.parts.image_tracker.heartbeat_acked()
 
     def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None:
         """Open a stream for a client that wants logs, exec, attach, port-forward or a kubelet endpoint."""

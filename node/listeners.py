@@ -21,6 +21,7 @@ from node.metrics import formerport
 from steersman_common import httpserver
 
 if TYPE_CHECKING:
+    from node.kubeletapi.server import ServeImages
     from node.parts import Parts
     from steersman.types import Pod
 
@@ -70,7 +71,7 @@ class Listeners:
             log.warning("%s", self._problems[-1])
             return None
 
-    async def run(self, parts: Parts, cluster_ca: Callable[[], bytes]) -> None:
+    async def run(self, parts: Parts, cluster_ca: Callable[[], bytes], images: ServeImages | None = None) -> None:
         """Serve until cancelled."""
         for problem in self._problems:
             parts.events.node("PortUnavailable", problem, warning=True)
@@ -82,7 +83,8 @@ class Listeners:
             if self._kubelet:
                 from node.kubeletapi import server  # noqa: PLC0415 - not loaded if the API is off
 
-                group.create_task(keep_running("kubelet API", partial(server.run, self._kubelet, parts, cluster_ca)))
+                serve = partial(server.run, self._kubelet, parts, cluster_ca, images)
+                group.create_task(keep_running("kubelet API", serve))
 
 
 async def _serve_former_port(listener: socket.socket, parts: Parts) -> None:

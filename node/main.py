@@ -13,6 +13,7 @@ import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -395,7 +396,9 @@ async def _run(
     runtime.use_cluster_images(
         lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )
-    serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca))
+    warn = partial(parts.events.node, "ImageSharingFailed", warning=True)
+    serve_images = runtime.share_images(parts.image_tracker, enrolment.tls, warn).serve if pulls.share else None
+    serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca, serve_images))
     gc.freeze()  # these objects live until exit, so exclude them from garbage collection
     loop = asyncio.get_running_loop()
     work = asyncio.ensure_future(agent.run())

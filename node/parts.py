@@ -16,6 +16,7 @@ from net.dns.resolvconf import ResolvConf
 from node.cleanup.housekeeping import Housekeeping
 from node.cleanup.image_gc import ImageCollector
 from node.config import AgentConfig, kubelet_configuration
+from node.controlplane.imagetracker import TrackerClient
 from node.controlplane.leadercalls import LeaderCalls
 from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
@@ -112,6 +113,8 @@ class Parts:
         self.reporter = Reporter(self.control.send, self.metrics, self.sleep)
         self.events = EventRecorder(self.config.name, self.clock, self.reporter.event)
         self.leader = LeaderCalls(self.control)
+        self.image_tracker = TrackerClient(self.control.send, self.config.kubelet_port, self.clock)
+        self.control.on_image_source = self.image_tracker.answered
         self.tokens = ServiceAccountTokens(self.leader.account_token, self.config.pods_dir, self.clock)
 
     def _build_network(self, make_network: MakeNetwork) -> None:

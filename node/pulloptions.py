@@ -45,6 +45,12 @@ _OPTIONS = (
         help="Size limit of the image cache. The least recently used layers are removed first.",
     ),
     click.option(
+        "--share-images/--no-share-images",
+        default=True,
+        show_default=True,
+        help="Download images from other nodes that have them, and let other nodes download this node's images.",
+    ),
+    click.option(
         "--offline",
         is_flag=True,
         help="Mark this node as part of an offline lab: use stand-in images, and mention it in pull errors.",
@@ -75,6 +81,7 @@ def read(
     registry_config_dirs: Sequence[Path],
     image_cache: Path | None,
     image_cache_size: str,
+    share_images: bool,
     offline: bool,
     image_credential_provider_config: Path | None,
     image_credential_provider_bin_dir: Path | None,
@@ -84,7 +91,7 @@ def read(
     limit_bytes = _size(image_cache_size)
     cache = ImageCache(image_cache, limit_bytes) if image_cache is not None else None
     providers = _providers(image_credential_provider_config, image_credential_provider_bin_dir)
-    return PullSettings(hosts, cache, offline), providers
+    return PullSettings(hosts, cache, offline, share_images), providers
 
 
 def check(options: Mapping[str, Any]) -> None:

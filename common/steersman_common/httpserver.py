@@ -14,8 +14,8 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import aclosing, closing, suppress
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
@@ -26,7 +26,7 @@ MAX_CONNECTIONS: Final = 64  # a TLS connection has buffers of about 300 KiB
 MAX_HEAD_BYTES: Final = 64 << 10  # OIDC tokens with many groups are tens of kilobytes
 MAX_HEADERS: Final = 200
 REQUEST_TIMEOUT_S: Final = 10.0  # for the handshake and the request's head
-RESPONSE_TIMEOUT_S: Final = 60.0
+RESPONSE_TIMEOUT_S: Final = 60.0  # for a response, or for each chunk of a stream
 # A bare LF also ends a line, because hand-written health checks send one.
 _REQUEST_LINE: Final = re.compile(r"([A-Z]+) ([^\0- ]+) HTTP/1\.[01]\r?\n")
 _HEADER_LINE: Final = re.compile(r"([!-9;-~]+):([^\0\r\n]*)\r?\n")
@@ -58,17 +58,25 @@ class Request(NamedTuple):
     certificate: bytes = b""
 
 
+class Stream(NamedTuple):
+    """A body that is too large for memory. If `chunks` ends early, the client sees an incomplete response."""
+
+    length: int
+    chunks: AsyncGenerator[bytes, None]
+
+
 class Response(NamedTuple):
     status: int
     content_type: str
     body: bytes
     headers: Sequence[str] = ()  # each as "Name: value"
+    stream: Stream | None = None  # instead of `body`
 
     def encode(self, *, with_body: bool = True) -> bytes:
         lines = (
             f"HTTP/1.1 {self.status} {_PHRASES.get(self.status, '')}",
             f"Content-Type: {self.content_type}",
-            f"Content-Length: {len(self.body)}",
+            f"Content-Length: {self.stream.length if self.stream else len(self.body)}",
             "X-Content-Type-Options: nosniff",
             "Connection: close",
         )
@@ -127,19 +135,29 @@ async def _serve_connection(client: socket.socket, handle: Handler, tls: ssl.SSL
                     request = request._replace(certificate=session.getpeercert(binary_form=True) or b"")
                 timeout.reschedule(loop.time() + RESPONSE_TIMEOUT_S)
                 with closing(asyncio.StreamWriter(transport, protocol, reader, loop)) as writer:
-                    writer.write(await _respond(request, handle))
+                    response = await _respond(request, handle)
+                    writer.write(response.encode(with_body=request.method != "HEAD"))
+                    if response.stream and request.method != "HEAD":
+                        await _send(response.stream, writer, timeout)
                 await writer.wait_closed()
             finally:
                 transport.abort()
 
 
-async def _respond(request: Request, handle: Handler) -> bytes:
+async def _send(stream: Stream, writer: asyncio.StreamWriter, timeout: asyncio.Timeout) -> None:
+    async with aclosing(stream.chunks):
+        async for chunk in stream.chunks:
+            writer.write(chunk)
+            await writer.drain()
+            timeout.reschedule(asyncio.get_running_loop().time() + RESPONSE_TIMEOUT_S)
+
+
+async def _respond(request: Request, handle: Handler) -> Response:
     try:
-        response = await handle(request)
+        return await handle(request)
     except Exception:
         log.exception("cannot serve /%s", request.path)
-        response = Response(500, PLAIN, b"internal error: see the node's log\n")
-    return response.encode(with_body=request.method != "HEAD")
+        return Response(500, PLAIN, b"internal error: see the node's log\n")
 
 
 async def read_head(reader: asyncio.StreamReader) -> Head:

@@ -24,6 +24,7 @@ from control.dualstack import Ipv6Ranges
 from control.sessions import relay_pb2
 from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.imagetracker import ImageTracker
 from control.sessions.lease import NodeLease
 from control.sessions.registration import ensure_node
 from control.sessions.reports import StatusWriter
@@ -138,6 +139,7 @@ class Coordinator:
         self._added_cidrs: tuple[str, ...] = ()
         self._ipv6: Ipv6Ranges | None = None
         self._presences: dict[str, _Presence] = {}
+        self._images = ImageTracker(self._node_address)
         # When each node was first referred to a follower, by the event loop's clock.
         self._referred: dict[str, float] = {}
         self._leaving: dict[str, _Presence] = {}  # the leader's own sessions that the next round hands over
@@ -152,6 +154,10 @@ class Coordinator:
         """The node's session, if it has one."""
         presence = self._presences.get(node)
         return presence.endpoint if presence is not None else None
+
+    def _node_address(self, name: str) -> str:
+        node = self._feeds.nodes.get("", name)
+        return next((entry.address for entry in node.addresses if entry.type == "InternalIP"), "") if node else ""
 
     # --- settings that change while the cluster runs ---
 
@@ -236,6 +242,11 @@ class Coordinator:
                 self._writer.local_volumes.submit(node, message.local_volume)
             case "trash_erasure":
                 self._writer.local_volumes.submit_erasure(node, message.trash_erasure)
+            case "image_offer":
+                self._images.offer(node, message.image_offer)
+            case "image_query":
+                source = self._images.find(node, message.image_query, asyncio.get_running_loop().time())
+                endpoint.send(node_pb2.GatewayMessage(image_source=source))
             case "status":
                 self._writer.submit(
                     node, message.status, lambda ack: endpoint.send(node_pb2.GatewayMessage(status_ack=ack))
@@ -245,9 +256,11 @@ class Coordinator:
         """Forget a session that has ended, or whose follower is no longer connected."""
         if self.endpoint(endpoint.hello.node_name) is endpoint:
             del self._presences[endpoint.hello.node_name]
+            self._images.forget(endpoint.hello.node_name)
 
     def _end(self, node: str, problem: ApiError) -> None:
         if (presence := self._presences.pop(node, None)) is not None:
+            self._images.forget(node)
             presence.endpoint.end(problem)
 
     # --- which member serves a node ---

@@ -123,6 +123,7 @@ class ControlPlane:
     Attributes:
         on_members: called with the current members' addresses, to save them.
         check_cluster: called with the cluster UID of a Welcome before anything else is used. Raises ApiError.
+        on_image_source: called with the leader's answer to an ImageQuery.
         on_revoked: called when a member refuses the node's certificate, which happens after the Node is deleted.
         revoked: whether that has happened since the last session.
         ca_pem: the CAs that the leader trusts; empty until the leader sends them.
@@ -143,6 +144,7 @@ class ControlPlane:
         self.on_members: Callable[[Sequence[str]], None] = lambda _: None
         self.check_cluster: Callable[[str], None] = lambda _: None
         self.on_revoked: Callable[[], None] = lambda: None
+        self.on_image_source: Callable[[node_pb2.ImageSource], None] = lambda _: None
         self.ca_pem = b""
         self.revoked = False
         self.had_session = False
@@ -338,6 +340,8 @@ class ControlPlane:
                     self.unpack(message.packed_changes, handler)
                 case "status_ack":
                     handler.status_ack(message.status_ack)
+                case "image_source":
+                    self.on_image_source(message.image_source)
                 case "close_stream":
                     handler.close_stream(message.close_stream.stream_id)
                 case "open_stream":

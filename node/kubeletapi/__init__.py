@@ -4,5 +4,7 @@
     access.py        asks the leader to authenticate and authorize the client, and caches the decisions
     certificate.py   gets and renews the serving certificate
 
+Other nodes download images here (`node.runtime.images.sharing`).
+
 The control plane never uses this port. Logs, exec and `nodes/proxy` go through streams that the agent opens.
 """

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import cache, partial
 from typing import Final
 
@@ -13,6 +13,7 @@ from node.kubeletapi.access import AccessControl
 from node.kubeletapi.certificate import ServingCertificate
 from node.metrics.pages import PUBLIC, Pages
 from node.parts import Parts
+from node.runtime.images import peers
 from steersman_common import httpserver
 from steersman_common.httpserver import NOT_FOUND, PLAIN, Request, Response
 
@@ -24,7 +25,12 @@ READ_ONLY: Final = Response(
 )
 
 
-async def run(listener: socket.socket, parts: Parts, cluster_ca: Callable[[], bytes]) -> None:
+ServeImages = Callable[[str], Awaitable[Response]]  # answers another node's query
+
+
+async def run(
+    listener: socket.socket, parts: Parts, cluster_ca: Callable[[], bytes], images: ServeImages | None = None
+) -> None:
     """Serve the API and keep its certificate valid, until cancelled."""
 
     @cache  # each problem is reported once
@@ -36,12 +42,14 @@ async def run(listener: socket.socket, parts: Parts, cluster_ca: Callable[[], by
     access = AccessControl(parts.leader.kubelet_access, parts.clock)
     async with asyncio.TaskGroup() as group:
         group.create_task(certificate.run(parts.control))
-        await httpserver.serve(listener, partial(_handle, access, parts.pages), certificate.context)
+        await httpserver.serve(listener, partial(_handle, access, parts.pages, images), certificate.context)
 
 
-async def _handle(access: AccessControl, pages: Pages, request: Request) -> Response:
+async def _handle(access: AccessControl, pages: Pages, images: ServeImages | None, request: Request) -> Response:
     if (refusal := await access.refusal(request)) is not None:
         return refusal
     if request.method not in ("GET", "HEAD"):
         return READ_ONLY
+    if request.path == peers.PATH and images is not None:
+        return await images(request.query)
     return await pages.page(request.path, request.query) if request.path in PATHS else NOT_FOUND

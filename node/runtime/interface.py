@@ -122,6 +122,7 @@ class Image:
     warning: str = field(default="", compare=False)  # from a pull, for the pod's events
     grants: tuple[str, ...] = field(default=(), compare=False)  # see `images.access`
     parts: frozenset[str] = field(default=frozenset(), compare=False)  # digests of its blobs, and its chain IDs
+    contents: tuple[str, ...] = field(default=(), compare=False)  # digests of its manifests and blobs
     healthcheck: Healthcheck = Healthcheck()  # noqa: RUF009 - immutable
 
     @property

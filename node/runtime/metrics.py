@@ -20,6 +20,7 @@ PULL_SECONDS = Histogram(
     buckets=(0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300),
 )
 PULL_BYTES = Counter("steersman_image_pull_bytes_total", "Compressed bytes fetched from registries.")
+PEER_BYTES = Counter("steersman_image_peer_bytes_total", "Compressed bytes of images fetched from other nodes.")
 LOG_BYTES = Counter("steersman_container_log_bytes_total", "Bytes of output written to log files.")
 LOG_BYTES_DROPPED = Counter(
     "steersman_container_log_dropped_bytes_total",

@@ -31,7 +31,9 @@ from node.runtime.containers.garbage import GarbageCollector
 from node.runtime.containers.sandboxes import Sandboxes
 from node.runtime.containers.starts import ContainerStarter
 from node.runtime.containers.tracking import Containers
+from node.runtime.images.peers import Tracker
 from node.runtime.images.pull import Images
+from node.runtime.images.sharing import Sharing
 from node.runtime.images.sources import PullSettings
 from node.runtime.interface import (
     NO_POD,
@@ -152,6 +154,10 @@ class ContainerdRuntime:
     def use_cluster_images(self, members: Callable[[], Sequence[str]], tls: Callable[[], ssl.SSLContext]) -> None:
         """Pull from the cluster's own registry first; see ClusterImages."""
         self._images.use_cluster(members, tls)
+
+    def share_images(self, tracker: Tracker, tls: Callable[[], ssl.SSLContext], warn: Callable[[str], None]) -> Sharing:
+        """Exchange images with other nodes; see Images.share."""
+        return self._images.share(tracker, tls, warn)
 
     async def image(self, reference: str, user: ImageUser = NO_POD) -> Image | None:
         return await self._images.get(reference, user)

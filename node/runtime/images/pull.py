@@ -30,7 +30,9 @@ from node.runtime.client import Containerd, failure, ignoring
 from node.runtime.containerd import images_pb2, snapshots_pb2
 from node.runtime.images import access, reference
 from node.runtime.images.clusterimages import ClusterImages
+from node.runtime.images.peers import Peers, Tracker
 from node.runtime.images.reference import DEFAULT_DOMAIN, Reference
+from node.runtime.images.sharing import Sharing
 from node.runtime.images.sources import PullSettings, Source
 from node.runtime.images.unpack import Unpacker, chain_ids
 from node.runtime.interface import (
@@ -80,17 +82,16 @@ class _Request(NamedTuple):
     user: ImageUser
 
 
-def describe(
-    name: str, digest: str, manifest: Mapping[str, Any], config_digest: str, config: Mapping[str, Any]
-) -> Image:
-    """Return an Image from the documents that make it up."""
+def describe(name: str, manifests: Sequence[Manifest], config: Mapping[str, Any]) -> Image:
+    """Return an Image from its manifests, the top one first, and its configuration."""
+    manifest = manifests[-1].document
     run_config = config.get("config") or {}
     chain = chain_ids((config.get("rootfs") or {}).get("diff_ids") or ())
     blobs = (manifest["config"], *(manifest.get("layers") or ()))
     return Image(
         name=name,
-        id=config_digest,
-        digest=digest,
+        id=manifest["config"]["digest"],
+        digest=manifests[0].digest,
         size_bytes=sum(int(part.get("size", 0)) for part in blobs),
         entrypoint=tuple(run_config.get("Entrypoint") or ()),
         command=tuple(run_config.get("Cmd") or ()),
@@ -101,6 +102,7 @@ def describe(
         chain_id=chain[-1] if chain else "",
         volumes=tuple(sorted(run_config.get("Volumes") or ())),
         parts=frozenset((*chain, *(blob["digest"] for blob in blobs))),
+        contents=(*(each.digest for each in manifests), *(blob["digest"] for blob in blobs)),
         healthcheck=_healthcheck(run_config.get("Healthcheck") or {}),
     )
 
@@ -146,10 +148,22 @@ class Images:
         self._pauses: Pauses = {}
         self._unreachable: dict[str, tuple[float, RegistryError]] = {}  # by registry: until when, and why
         self._cluster: ClusterImages | None = None
+        self._sharing: Sharing | None = None
 
     def use_cluster(self, members: Callable[[], Sequence[str]], tls: Callable[[], ssl.SSLContext]) -> None:
         """Ask the cluster's own registry before any other; see ClusterImages."""
         self._cluster = ClusterImages(members, tls, self._clock, self._entropy)
+
+    def share(self, tracker: Tracker, tls: Callable[[], ssl.SSLContext], warn: Callable[[str], None]) -> Sharing:
+        """Exchange with other nodes the images that come from a registry and are open to all pods."""
+        self._sharing = Sharing(self._client, tracker, Peers(tracker, tls, warn, self._clock))
+        self._offer()
+        return self._sharing
+
+    def _offer(self) -> None:
+        if self._sharing is not None:
+            from_registries = (image for name, image in self._known.items() if self._origins[name] is Origin.REGISTRY)
+            self._sharing.hold(image for image in from_registries if not image.grants)
 
     # --- local images ---
 
@@ -170,6 +184,7 @@ class Images:
             except (grpc.aio.AioRpcError, RegistryError, *MALFORMED) as error:
                 log.info("ignoring an incomplete image %s", fields(name=record.name, why=type(error).__name__))
         self._known, self._origins = known, origins
+        self._offer()
 
     async def _read(self, name: str, digest: str) -> Image:
         stored: dict[str, Manifest] = {}
@@ -179,11 +194,9 @@ class Images:
             if data is not None and manifest_digest not in stored:
                 stored[manifest_digest] = Manifest.read(data, digest=manifest_digest)
                 pending += [entry["digest"] for entry in candidates(stored[manifest_digest].document, self._platform)]
-        manifest = select(stored[digest], self._platform, stored.get)[-1].document
-        config_digest = manifest["config"]["digest"]
-        image = describe(
-            name, digest, manifest, config_digest, json.loads(await self._client.read_content(config_digest))
-        )
+        manifests = select(stored[digest], self._platform, stored.get)
+        config = await self._client.read_content(manifests[-1].document["config"]["digest"])
+        image = describe(name, manifests, json.loads(config))
         await self._client.snapshots.Stat(
             snapshots_pb2.StatSnapshotRequest(snapshotter=self._client.snapshotter, key=image.chain_id),
             metadata=self._client.metadata,
@@ -234,6 +247,7 @@ class Images:
         """Remove an image from the in-memory list of present images."""
         self._known.pop(name, None)
         self._origins.pop(name, None)
+        self._offer()
 
     async def remove(self, name: str) -> None:
         """Remove an image's name; containerd frees its content unless another image uses it."""
@@ -352,9 +366,10 @@ class Images:
         )
         try:
             digest = await in_thread(lambda: remote.resolve(ref.target))
-            # The machine's cache serves content by digest to any pull, so a pod's private image stays out of it.
-            grants = access.grants_of(remote.login, request.user)
-            return Source(remote, digest, cache=None if grants else settings.cache, grants=grants)
+            if grants := access.grants_of(remote.login, request.user):  # neither cached nor shared
+                return Source(remote, digest, grants=grants)
+            shared = self._sharing.begin_pull(ref) if self._sharing is not None else None
+            return Source(remote, digest, cache=settings.cache, shared=shared)
         except BaseException:
             remote.close()
             raise
@@ -383,11 +398,11 @@ class Images:
             labels = {ORIGIN_LABEL: origin.value, access.GRANTS_LABEL: " ".join(grants)}
             labels = {label: value for label, value in labels.items() if value}
             config = await self._unpacker.store(name, source, manifests, labels, private)
-        manifest = manifests[-1].document
-        image = replace(describe(name, source.digest, manifest, manifest["config"]["digest"], config), grants=grants)
+        image = replace(describe(name, manifests, config), grants=grants)
         if known is not None and known.digest != image.digest:
             self._replaced.append(known)
         self._known[name], self._origins[name] = image, origin
+        self._offer()
         elapsed_s = self._clock.monotonic() - began
         metrics.PULL_SECONDS.observe(elapsed_s)
         log.info("image pulled %s", fields(name=name, digest=image.digest, seconds=f"{elapsed_s:.3f}"))

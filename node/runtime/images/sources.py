@@ -1,22 +1,27 @@
-"""Where a node reads an image from: a registry, through the machine's image cache if there is one.
+"""Where a node reads an image from: the machine's image cache if there is one, then other nodes, then a registry.
 
 The registry client blocks, so its calls run in threads. Closing a source ends them.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
+
+import grpc.aio
 
 from node.host.isolation import in_thread
 from node.runtime import metrics
 from node.runtime.images.imagecache import Download, ImageCache
+from node.runtime.images.peers import SharedPull
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.hosts import Hosts
 from steersman_common.images.manifests import Manifest, digest_of, hasher
 from steersman_common.images.platforms import Platform, select
 from steersman_common.images.remote import RemoteImage
+
+Chunks = Callable[[int], AsyncIterator[bytes]]  # streams a blob from the given offset
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,11 +30,13 @@ class PullSettings:
 
     Attributes:
         offline: the node belongs to an offline lab. This blocks nothing: it selects stand-ins and explains failures.
+        share: exchange images with other nodes.
     """
 
     hosts: Hosts = field(default_factory=Hosts)
     cache: ImageCache | None = None
     offline: bool = False
+    share: bool = True
 
 
 class Source:
@@ -47,6 +54,7 @@ class Source:
         *,
         top: Manifest | None = None,
         cache: ImageCache | None = None,
+        shared: SharedPull | None = None,
         grants: tuple[str, ...] = (),
     ) -> None:
         self.digest = digest
@@ -54,16 +62,32 @@ class Source:
         self.grants = grants
         self._remote = remote
         self._cache = cache
+        self._shared = shared
 
     def __enter__(self) -> Source:
         return self
 
     def __exit__(self, *_error: object) -> None:
         self._remote.close()
+        if self._shared is not None:
+            self._shared.close()
 
     async def manifests(self, platform: Platform) -> list[Manifest]:
         """The manifests from the top one down to the image for a platform."""
         return await in_thread(lambda: select(self.top or self._manifest(self.digest), platform, self._stored_manifest))
+
+    async def deliver(self, digest: str, size: int, store: Callable[[Chunks], Awaitable[None]]) -> None:
+        """Pass a blob to `store`, which verifies it. If it refuses another node's copy, repeat with the registry's."""
+        chunks = partial(self.blob, digest, size)
+        try:
+            await store(chunks)
+        except (RegistryError, grpc.aio.AioRpcError) as error:
+            problem = error.details() if isinstance(error, grpc.aio.AioRpcError) else error
+            if self._shared is None or not self._shared.distrust(digest, str(problem)):
+                raise
+            await store(chunks)
+        if self._shared is not None:
+            self._shared.verified(digest)
 
     async def blob(self, digest: str, size: int, offset: int = 0) -> AsyncIterator[bytes]:
         """The bytes of a blob from `offset` on."""
@@ -84,10 +108,20 @@ class Source:
             raise RegistryError(f"digest mismatch: expected {digest}, received {received}")
 
     def _manifest(self, digest: str) -> Manifest:
-        if self._cache is None:
-            return self._remote.manifest(digest)
-        data = b"".join(self._read(digest, 0, 0, lambda offset: [self._remote.manifest(digest).data[offset:]]))
-        return Manifest.read(data, digest=digest)
+        def read() -> Manifest:
+            data = b"".join(self._read(digest, 0, 0, lambda offset: [self._remote.manifest(digest).data[offset:]]))
+            return Manifest.read(data, digest=digest)
+
+        if self._shared is None:
+            return self._remote.manifest(digest) if self._cache is None else read()
+        try:
+            manifest = read()
+        except RegistryError as error:
+            if not self._shared.distrust(digest, str(error)):
+                raise
+            manifest = read()
+        self._shared.verified(digest, manifest.data)
+        return manifest
 
     def _stored_manifest(self, digest: str) -> Manifest | None:
         try:
@@ -98,6 +132,8 @@ class Source:
             raise
 
     def _read(self, digest: str, size: int, offset: int, download: Download) -> Iterator[bytes]:
+        if self._shared is not None:
+            download = partial(self._shared.read, digest, size, download)
         if self._cache is None:
             return iter(download(offset))
         return self._cache.read(digest, size, offset, download, lambda: self._remote.closed)

@@ -24,6 +24,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack
 from datetime import timedelta
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -36,7 +37,7 @@ from google.protobuf import field_mask_pb2
 from node.runtime.client import SNAPSHOTTER, Containerd, ignoring
 from node.runtime.containerd import content_pb2, diff_pb2, images_pb2, leases_pb2, snapshots_pb2, types_pb2
 from node.runtime.images import capabilities, rebase
-from node.runtime.images.sources import Source
+from node.runtime.images.sources import Chunks, Source
 from steersman.clock import Clock, Entropy, rfc3339
 from steersman_common.images.errors import RegistryError
 from steersman_common.images.manifests import Manifest
@@ -54,8 +55,6 @@ UNCOMPRESSED = "application/vnd.oci.image.layer.v1.tar"
 DETECTED = "application/vnd.docker.image.rootfs.diff.tar"
 GC_CONTENT = "containerd.io/gc.ref.content"
 GC_SNAPSHOT = "containerd.io/gc.ref.snapshot"
-
-Chunks = Callable[[int], AsyncIterator[bytes]]  # streams a blob from the given offset
 
 
 class _Layer(NamedTuple):
@@ -219,7 +218,7 @@ class _Pull:
         async with self._slots:
             if digest in self._private:
                 await self._source.verify(digest, size)
-            await self._store(digest, size, lambda offset: self._source.blob(digest, size, offset))
+            await self._source.deliver(digest, size, partial(self._store, digest, size))
 
     async def _store_manifest(self, manifest: Manifest, labels: Mapping[str, str]) -> None:
         async def chunks(offset: int) -> AsyncIterator[bytes]:

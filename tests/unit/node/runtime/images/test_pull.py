@@ -1,7 +1,9 @@
 import hashlib
+import json
 
 from node.runtime.images.pull import describe
 from node.runtime.images.unpack import chain_ids
+from steersman_common.images.manifests import Manifest
 
 
 def test_chain_ids_are_those_of_the_image_specification():
@@ -14,5 +16,7 @@ def test_chain_ids_are_those_of_the_image_specification():
 
 def test_a_bare_configuration_is_an_image_too():
     manifest = {"config": {"digest": "c", "size": 10}, "layers": [{"digest": "l", "size": 32}]}
-    image = describe("n", "d", manifest, "c", {"config": None, "rootfs": {"diff_ids": ["sha256:1"]}})
+    image = describe(
+        "n", [Manifest.read(json.dumps(manifest).encode())], {"config": None, "rootfs": {"diff_ids": ["sha256:1"]}}
+    )
     assert (image.size_bytes, image.chain_id, image.entrypoint, image.user) == (42, "sha256:1", (), "")

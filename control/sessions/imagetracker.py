@@ -1,0 +1,74 @@
+"""Tells a node which other node has a piece of an image, or is downloading it. See ADR 040.
+
+The tracker is only in the leader's memory, and only a hint: a node that gets a wrong answer or none uses the registry.
+A key stands for a manifest or blob of one repository. The leader never learns which.
+"""
+
+from __future__ import annotations
+
+import math
+from array import array
+from collections.abc import Callable, Iterable
+from itertools import islice
+from typing import Final
+
+from steersman.v1 import node_pb2
+from steersman_common.ipfamilies import host_port
+
+MAX_KEYS: Final = 4096  # for each node
+MAX_SOURCES: Final = 32  # for each key; the longest-known source makes room for a new one
+# A source is named for a key ten times at once, and then once in this period. Further nodes download the content
+# themselves and become sources too, so that a rollout on thousands of nodes cannot overload one agent.
+REFERRAL_PERIOD_S: Final = 5.0
+REFERRAL_BURST: Final = 10
+
+
+class ImageTracker:
+    """The sources of each key, among the nodes with a session. `address_of` returns a node's IP address, or ""."""
+
+    def __init__(self, address_of: Callable[[str], str]) -> None:
+        self._address_of = address_of
+        self._ports: dict[str, int] = {}
+        self._keys: dict[str, array[int]] = {}  # by node
+        self._sources: dict[int, dict[str, float]] = {}  # by key and node: when its referrals so far are paid off
+
+    def offer(self, node: str, offer: node_pb2.ImageOffer) -> None:
+        """Replace what is known about a node."""
+        keys = set(islice(offer.keys, MAX_KEYS))
+        before = set(self._keys.get(node, ()))
+        self._remove(node, before - keys)
+        for key in keys - before:
+            self._add(node, key)
+        self._ports[node], self._keys[node] = offer.port, array("Q", keys)
+
+    def forget(self, node: str) -> None:
+        """Forget a node whose session has ended."""
+        self._remove(node, self._keys.pop(node, ()))
+        self._ports.pop(node, None)
+
+    def find(self, node: str, query: node_pb2.ImageQuery, now: float) -> node_pb2.ImageSource:
+        """Name a source. If there is none, the node will use the registry, so it becomes a source itself."""
+        sources = self._sources.get(query.key, {})
+        for source in sorted(sources.keys() - {node, *query.avoid}, key=sources.__getitem__):
+            paid_off_at = max(sources[source], now) + REFERRAL_PERIOD_S
+            if paid_off_at <= now + REFERRAL_BURST * REFERRAL_PERIOD_S and (address := self._address_of(source)):
+                sources[source] = paid_off_at
+                return node_pb2.ImageSource(id=query.id, node=source, address=host_port(address, self._ports[source]))
+        keys = self._keys.setdefault(node, array("Q"))
+        if query.port and node not in sources and len(keys) < MAX_KEYS:
+            self._ports[node] = query.port
+            keys.append(query.key)
+            self._add(node, query.key)
+        return node_pb2.ImageSource(id=query.id)
+
+    def _add(self, node: str, key: int) -> None:
+        sources = self._sources.setdefault(key, {})
+        sources[node] = -math.inf
+        if len(sources) > MAX_SOURCES:
+            del sources[next(iter(sources))]
+
+    def _remove(self, node: str, keys: Iterable[int]) -> None:
+        for key in keys:
+            sources = self._sources.get(key, {})
+            if sources.pop(node, None) is not None and not sources:
+                del self._sources[key]

@@ -1,0 +1,96 @@
+"""Offers and serves this node's images to other nodes: those that it has, and the parts of pulls in progress.
+
+The caller decides which images and pulls are shared, and checks that a request comes from a node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Iterable
+from typing import Final
+from urllib.parse import parse_qsl
+
+import grpc
+
+from node.runtime.client import Containerd, ignoring
+from node.runtime.containerd import content_pb2
+from node.runtime.images import reference
+from node.runtime.images.peers import NOT_YET, Peers, SharedPull, Tracker, content_key
+from node.runtime.interface import Image
+from steersman_common.httpserver import NOT_FOUND, PLAIN, Response, Stream
+
+UPLOADS_AT_ONCE: Final = 6  # further requests are told to wait
+BINARY: Final = "application/octet-stream"
+
+
+class Sharing:
+    """What this node shares."""
+
+    def __init__(self, client: Containerd, tracker: Tracker, peers: Peers) -> None:
+        self._client = client
+        self._tracker = tracker
+        self._peers = peers
+        self._held: dict[int, str] = {}  # digests by key
+        self._pulls: set[SharedPull] = set()
+        self._uploads = 0
+        self._uploaded_bytes = 0
+        tracker.keys = self._keys
+
+    def hold(self, images: Iterable[Image]) -> None:
+        """Offer these images, and no others."""
+        repositories = ((image.repo_digest.partition("@")[0], image.contents) for image in images)
+        self._held = {content_key(name, digest): digest for name, digests in repositories for digest in digests}
+        self._tracker.offer()
+
+    def begin_pull(self, name: reference.Reference) -> SharedPull:
+        """Start a pull, which the caller must close."""
+        pull = SharedPull(name.repository, self._peers, self._end_pull)
+        self._pulls.add(pull)
+        return pull
+
+    def _end_pull(self, pull: SharedPull) -> None:
+        self._pulls.discard(pull)
+        self._tracker.offer()
+
+    def _keys(self) -> set[int]:
+        pulling = (key for pull in self._pulls for key, each in pull.transfers.copy().items() if each.is_expected)
+        return {*self._held, *pulling}
+
+    async def serve(self, query: str) -> Response:
+        """Respond to a request of `SharedPull`."""
+        try:
+            parameters = dict(parse_qsl(query))
+            key, offset = int(parameters["key"]), int(parameters["offset"])
+        except (KeyError, ValueError):
+            return Response(400, PLAIN, b"the parameters key and offset must be numbers\n")
+        transfers = [pull.transfers[key] for pull in self._pulls if key in pull.transfers]
+        complete = next((transfer for transfer in transfers if transfer.is_complete), None)
+        if complete is not None and complete.manifest:
+            return Response(200, BINARY, complete.manifest[offset:])
+        digest = complete.digest if complete is not None else self._held.get(key)
+        if digest is not None and 0 <= offset <= (size := await self._size(digest)):
+            if self._uploads >= UPLOADS_AT_ONCE:
+                return Response(NOT_YET, PLAIN, b"busy, %d bytes sent\n" % self._uploaded_bytes)
+            return Response(200, BINARY, b"", stream=Stream(size - offset, self._upload(digest, offset)))
+        if positions := [each.position for each in transfers if each.is_expected and not each.is_complete]:
+            return Response(NOT_YET, PLAIN, b"downloading, %d bytes received\n" % sum(positions))
+        return NOT_FOUND
+
+    async def _size(self, digest: str) -> int:
+        """The size of content in containerd, or -1 if it is missing or containerd does not respond."""
+        request = content_pb2.InfoRequest(digest=digest)
+        call = self._client.content.Info(request, metadata=self._client.metadata, timeout=5)
+        response = await ignoring(call, *grpc.StatusCode)
+        return -1 if response is None else int(response.info.size)
+
+    async def _upload(self, digest: str, offset: int) -> AsyncGenerator[bytes, None]:
+        request = content_pb2.ReadContentRequest(digest=digest, offset=offset)
+        call = self._client.content.Read(request, metadata=self._client.metadata)
+        self._uploads += 1
+        try:
+            # After an error the response is short, so the other node continues elsewhere.
+            while part := await ignoring(call.read(), *grpc.StatusCode):
+                self._uploaded_bytes += len(part.data)
+                yield part.data
+        finally:
+            self._uploads -= 1
+            call.cancel()

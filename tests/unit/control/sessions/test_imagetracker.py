@@ -1,0 +1,26 @@
+from collections import Counter
+
+from control.sessions.imagetracker import REFERRAL_BURST, REFERRAL_PERIOD_S, ImageTracker
+from steersman.v1.node_pb2 import ImageOffer, ImageQuery
+
+
+def find(tracker, node, *avoid, port=10250, now=0.0):
+    return tracker.find(node, ImageQuery(key=7, avoid=avoid, port=port), now).node
+
+
+def test_a_large_rollout_overloads_no_node():
+    tracker = ImageTracker(lambda _: "192.0.2.1")
+    sources = Counter(find(tracker, f"node-{number}") for number in range(100 * (REFERRAL_BURST + 1)))
+    assert sources.pop("") == len(sources) == 100
+    assert set(sources.values()) == {REFERRAL_BURST}
+    assert find(tracker, "late", now=REFERRAL_PERIOD_S) in sources
+
+
+def test_only_other_nodes_that_can_serve_are_named():
+    tracker = ImageTracker(lambda _: "2001:db8::1")
+    assert (find(tracker, "closed", port=0), find(tracker, "a"), find(tracker, "a")) == ("", "", "")
+    assert tracker.find("b", ImageQuery(key=7), 0).address == "[2001:db8::1]:10250"
+    assert (find(tracker, "b", "a"), find(tracker, "c", "a")) == ("", "b")
+    tracker.forget("a")
+    tracker.offer("b", ImageOffer(port=10250, keys=[8]))
+    assert (find(tracker, "c"), find(tracker, "d")) == ("", "c")
