@@ -6,6 +6,7 @@ All connections share the bandwidth of each direction equally. The relay does no
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 
@@ -44,8 +45,10 @@ class _Direction:
 
 
 @asynccontextmanager
-async def slow_link(port: int, megabits: float, round_trip_s: float = ROUND_TRIP_S) -> AsyncIterator[int]:
-    """Relay connections to a port on 127.0.0.1, and yield the relay's port."""
+async def slow_link(
+    port: int, megabits: float, round_trip_s: float = ROUND_TRIP_S, *, listener: socket.socket | None = None
+) -> AsyncIterator[int]:
+    """Relay connections to a port on 127.0.0.1, and yield the relay's port. By default, it listens there too."""
     up, down = (_Direction(megabits * 1e6 / 8, round_trip_s / 2) for _ in range(2))
     connections: set[asyncio.Task[None]] = set()
 
@@ -58,7 +61,8 @@ async def slow_link(port: int, megabits: float, round_trip_s: float = ROUND_TRIP
                     tasks.create_task(down.copy(server_reader, writer))
 
     server = await asyncio.start_server(
-        lambda *streams: connections.add(asyncio.create_task(relay(*streams))), "127.0.0.1", 0
+        lambda *streams: connections.add(asyncio.create_task(relay(*streams))),
+        sock=listener or socket.create_server(("127.0.0.1", 0)),
     )
     try:
         yield server.sockets[0].getsockname()[1]
