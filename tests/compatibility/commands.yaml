@@ -3342,6 +3342,7 @@ steer-node run --metrics-interval: {takes: text, default: 15s}
 steer-node run --metrics-listen: {takes: text, default: '127.0.0.1:10248'}
 steer-node run --name: {takes: text, required: true}
 steer-node run --no-manage-firewall: {takes: nothing, default: true}
+steer-node run --no-share-images: {takes: nothing, default: true}
 steer-node run --node-cgroup: {takes: text, default: /}
 steer-node run --node-external-ip: {takes: text}
 steer-node run --node-ipv6: {takes: text}
@@ -3357,6 +3358,7 @@ steer-node run --registry-config-dir: {takes: directory, repeatable: true}
 steer-node run --registry-mirror: {takes: text, repeatable: true}
 steer-node run --resolv-conf: {takes: text, default: /etc/resolv.conf}
 steer-node run --server: {takes: text, repeatable: true, required: true}
+steer-node run --share-images: {takes: nothing, default: true}
 steer-node run --shutdown-grace-period: {takes: text, default: 0s}
 steer-node run --shutdown-grace-period-critical-pods: {takes: text, default: 0s}
 steer-node run --system-reserved: {takes: text}

@@ -120,6 +120,8 @@ steersman.v1.AddUserResponse.expires: 4 string
 steersman.v1.AddUserResponse.key_pem: 2 bytes
 steersman.v1.AgentMessage.heartbeat: 2 steersman.v1.Heartbeat
 steersman.v1.AgentMessage.hello: 1 steersman.v1.Hello
+steersman.v1.AgentMessage.image_offer: 12 steersman.v1.ImageOffer
+steersman.v1.AgentMessage.image_query: 13 steersman.v1.ImageQuery
 steersman.v1.AgentMessage.local_volume: 10 steersman.v1.LocalVolume
 steersman.v1.AgentMessage.samples: 4 steersman.v1.ResourceSamples
 steersman.v1.AgentMessage.status: 3 steersman.v1.StatusReport
@@ -348,6 +350,7 @@ steersman.v1.Forecast.unready: 9 repeated steersman.v1.Forecast.Thing
 steersman.v1.GatewayMessage.changes: 3 steersman.v1.Changes
 steersman.v1.GatewayMessage.close_stream: 6 steersman.v1.CloseStream
 steersman.v1.GatewayMessage.heartbeat_ack: 2 steersman.v1.HeartbeatAck
+steersman.v1.GatewayMessage.image_source: 8 steersman.v1.ImageSource
 steersman.v1.GatewayMessage.open_stream: 5 steersman.v1.OpenStream
 steersman.v1.GatewayMessage.packed_changes: 7 bytes
 steersman.v1.GatewayMessage.status_ack: 4 steersman.v1.StatusAck
@@ -397,6 +400,15 @@ steersman.v1.HistoryResponse.entries: 1 repeated steersman.v1.HistoryEntry
 steersman.v1.HistoryResponse.more: 4 bool
 steersman.v1.HistoryResponse.oldest_revision: 2 int64
 steersman.v1.HistoryResponse.oldest_time: 3 string
+steersman.v1.ImageOffer.keys: 2 repeated fixed64
+steersman.v1.ImageOffer.port: 1 uint32
+steersman.v1.ImageQuery.avoid: 3 repeated string
+steersman.v1.ImageQuery.id: 1 uint64
+steersman.v1.ImageQuery.key: 2 fixed64
+steersman.v1.ImageQuery.port: 4 uint32
+steersman.v1.ImageSource.address: 3 string
+steersman.v1.ImageSource.id: 1 uint64
+steersman.v1.ImageSource.node: 2 string
 steersman.v1.InspectStart.node: 1 string
 steersman.v1.InspectStart.question: 2 bytes
 steersman.v1.Ipv6Ranges.cluster_cidr: 1 string
