@@ -113,7 +113,7 @@ class Parts:
         self.reporter = Reporter(self.control.send, self.metrics, self.sleep)
         self.events = EventRecorder(self.config.name, self.clock, self.reporter.event)
         self.leader = LeaderCalls(self.control)
-        self.image_tracker = TrackerClient(self.control.send, self.config.kubelet_port, self.clock)
+        self.image_tracker = TrackerClient(self.control.send, self.clock)
         self.control.on_image_source = self.image_tracker.answered
         self.tokens = ServiceAccountTokens(self.leader.account_token, self.config.pods_dir, self.clock)
 

@@ -5,6 +5,7 @@ It serves the agent's endpoints and the health checks of Services. `steer ui` sh
 Any pod can connect to a port of its node, so clients can hold only a bounded amount of the server's memory and file
 descriptors. The server accepts connections itself, which lets it count them before their TLS handshake. At the limit, the
 oldest connection is closed. Real requests take milliseconds, so idle connections cannot keep them out.
+A connection that receives a `Stream` is exempt, so the handler must limit their number.
 """
 
 from __future__ import annotations
@@ -15,9 +16,9 @@ import re
 import socket
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from contextlib import aclosing, closing, suppress
+from contextlib import aclosing, suppress
 from http import HTTPStatus
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 log = logging.getLogger(__name__)
 
@@ -103,6 +104,7 @@ async def serve(listener: socket.socket, handle: Handler, tls: Callable[[], ssl.
     """Serve requests until cancelled. `tls` is called for each connection, so that certificates can be replaced."""
     loop = asyncio.get_running_loop()
     connections: list[asyncio.Task[None]] = []  # the oldest first
+    streaming: set[asyncio.Task[Any] | None] = set()
     try:
         while True:
             try:
@@ -112,16 +114,21 @@ async def serve(listener: socket.socket, handle: Handler, tls: Callable[[], ssl.
                 await asyncio.sleep(1)
                 continue
             connections = [task for task in connections if not task.done()]
-            if len(connections) >= MAX_CONNECTIONS:
-                connections.pop(0).cancel()
-            connections.append(asyncio.ensure_future(_serve_connection(client, handle, tls() if tls else None)))
+            if len(others := [task for task in connections if task not in streaming]) >= MAX_CONNECTIONS:
+                connections.remove(others[0])
+                others[0].cancel()
+            connections.append(
+                asyncio.ensure_future(_serve_connection(client, handle, tls() if tls else None, streaming))
+            )
             await asyncio.sleep(0)  # accepting does not yield while connections are waiting
     finally:
         for task in connections:
             task.cancel()
 
 
-async def _serve_connection(client: socket.socket, handle: Handler, tls: ssl.SSLContext | None) -> None:
+async def _serve_connection(
+    client: socket.socket, handle: Handler, tls: ssl.SSLContext | None, streaming: set[asyncio.Task[Any] | None]
+) -> None:
     loop, reader = asyncio.get_running_loop(), asyncio.StreamReader()
     protocol = asyncio.StreamReaderProtocol(reader)
     with suppress(OSError, EOFError, ValueError):  # the client disconnected, is too slow or does not speak HTTP
@@ -134,13 +141,17 @@ async def _serve_connection(client: socket.socket, handle: Handler, tls: ssl.SSL
                 if session := transport.get_extra_info("ssl_object"):
                     request = request._replace(certificate=session.getpeercert(binary_form=True) or b"")
                 timeout.reschedule(loop.time() + RESPONSE_TIMEOUT_S)
-                with closing(asyncio.StreamWriter(transport, protocol, reader, loop)) as writer:
-                    response = await _respond(request, handle)
-                    writer.write(response.encode(with_body=request.method != "HEAD"))
-                    if response.stream and request.method != "HEAD":
-                        await _send(response.stream, writer, timeout)
+                writer = asyncio.StreamWriter(transport, protocol, reader, loop)
+                response = await _respond(request, handle)
+                writer.write(response.encode(with_body=request.method != "HEAD"))
+                if response.stream and request.method != "HEAD":
+                    streaming.add(asyncio.current_task())
+                    await _send(response.stream, writer, timeout)
+                if not writer.is_closing():  # a TLS transport that is closed twice cannot be aborted
+                    writer.close()
                 await writer.wait_closed()
             finally:
+                streaming.discard(asyncio.current_task())
                 transport.abort()
 
 

@@ -15,8 +15,10 @@ from typing import Final
 from steersman.v1 import node_pb2
 from steersman_common.ipfamilies import host_port
 
-MAX_KEYS: Final = 4096  # for each node
-MAX_SOURCES: Final = 32  # for each key; the longest-known source makes room for a new one
+MAX_OFFER: Final = 4096  # keys of one node; it may have as many again for new downloads
+# Beyond these limits, offers are ignored, and a new download displaces the oldest entry.
+MAX_KEYS: Final = 100_000
+MAX_SOURCES: Final = 32  # for each key
 # A source is named for a key ten times at once, and then once in this period. Further nodes download the content
 # themselves and become sources too, so that a rollout on thousands of nodes cannot overload one agent.
 REFERRAL_PERIOD_S: Final = 5.0
@@ -34,11 +36,13 @@ class ImageTracker:
 
     def offer(self, node: str, offer: node_pb2.ImageOffer) -> None:
         """Replace what is known about a node."""
-        keys = set(islice(offer.keys, MAX_KEYS))
-        before = set(self._keys.get(node, ()))
-        self._remove(node, before - keys)
-        for key in keys - before:
-            self._add(node, key)
+        keys = set(islice(offer.keys, MAX_OFFER))
+        self._remove(node, set(self._keys.get(node, ())) - keys)
+        for key in keys:
+            if key in self._sources or len(self._sources) < MAX_KEYS:
+                sources = self._sources.setdefault(key, {})
+                if len(sources) < MAX_SOURCES:
+                    sources.setdefault(node, -math.inf)
         self._ports[node], self._keys[node] = offer.port, array("Q", keys)
 
     def forget(self, node: str) -> None:
@@ -55,17 +59,19 @@ class ImageTracker:
                 sources[source] = paid_off_at
                 return node_pb2.ImageSource(id=query.id, node=source, address=host_port(address, self._ports[source]))
         keys = self._keys.setdefault(node, array("Q"))
-        if query.port and node not in sources and len(keys) < MAX_KEYS:
+        if query.port and node not in sources and len(keys) < 2 * MAX_OFFER:
             self._ports[node] = query.port
             keys.append(query.key)
-            self._add(node, query.key)
+            self._add_download(node, query.key)
         return node_pb2.ImageSource(id=query.id)
 
-    def _add(self, node: str, key: int) -> None:
+    def _add_download(self, node: str, key: int) -> None:
         sources = self._sources.setdefault(key, {})
         sources[node] = -math.inf
         if len(sources) > MAX_SOURCES:
             del sources[next(iter(sources))]
+        if len(self._sources) > MAX_KEYS:
+            del self._sources[next(iter(self._sources))]
 
     def _remove(self, node: str, keys: Iterable[int]) -> None:
         for key in keys:

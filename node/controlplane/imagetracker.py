@@ -20,21 +20,26 @@ OFFER_PERIOD_S: Final = 600.0  # a session at a follower outlives its leader, an
 
 
 class TrackerClient:
-    """Talks to the tracker over the session. `port` is where this node serves content, or 0.
+    """Talks to the tracker over the session.
 
     Attributes:
         keys: returns what this node offers.
     """
 
-    def __init__(self, send: Callable[[node_pb2.AgentMessage], bool], port: int, clock: Clock) -> None:
+    def __init__(self, send: Callable[[node_pb2.AgentMessage], bool], clock: Clock) -> None:
         self.keys: Callable[[], set[int]] = set
         self._send = send
-        self._port = port
+        self._port = 0
         self._clock = clock
-        self._listed: set[int] = set()  # the keys for which the tracker may list this node
+        self._listed: set[int] | None = None  # the keys for which the tracker lists this node, if that is certain
         self._ids = count(1)
         self._answers: dict[int, asyncio.Future[node_pb2.ImageSource]] = {}
         self._repeat_at = self._silent_until = -math.inf
+
+    def serve_at(self, port: int) -> None:
+        """Begin to offer content, because other nodes can now download it from this port."""
+        self._port = port
+        self.offer()
 
     def offer(self) -> None:
         """Send this node's offer, if it has changed."""
@@ -49,7 +54,7 @@ class TrackerClient:
     def heartbeat_acked(self) -> None:
         """Repeat the offer if that is due."""
         if (now := self._clock.monotonic()) >= self._repeat_at:
-            self._listed, self._repeat_at = set(), now + OFFER_PERIOD_S
+            self._listed, self._repeat_at = None, now + OFFER_PERIOD_S
             self.offer()
 
     async def find(self, key: int, avoid: Collection[str]) -> node_pb2.ImageSource | None:
@@ -57,8 +62,7 @@ class TrackerClient:
         query = node_pb2.ImageQuery(id=next(self._ids), key=key, avoid=avoid, port=self._port)
         if self._clock.monotonic() < self._silent_until or not self._send(node_pb2.AgentMessage(image_query=query)):
             return None
-        if self._port:
-            self._listed.add(key)
+        self._listed = None  # the query may add this key
         answer = self._answers[query.id] = asyncio.get_running_loop().create_future()
         try:
             async with asyncio.timeout(ANSWER_S):

@@ -35,11 +35,16 @@ Sign = Callable[[node_pb2.RenewRequest], Awaitable[node_pb2.JoinResponse]]  # ra
 
 
 class ServingCertificate:
-    """Provides the TLS context. `cluster_ca` returns the CAs that sign client certificates. `warn` records an event."""
+    """Provides the TLS context. `cluster_ca` returns the CAs that sign client certificates. `warn` records an event.
+
+    Attributes:
+        on_issued: called whenever the cluster's CA has signed a certificate.
+    """
 
     def __init__(
         self, node: str, cluster_ca: Callable[[], bytes], sign: Sign, warn: Callable[[str], None], clock: Clock
     ) -> None:
+        self.on_issued: Callable[[], None] = lambda: None
         self._node = node
         self._cluster_ca = cluster_ca
         self._sign = sign
@@ -88,6 +93,7 @@ class ServingCertificate:
         self._key, self._certificate, self._signed_with_ca = key, response.certificate_pem, ca
         self._context, self._problem = None, ""
         log.info("the kubelet API has a new serving certificate")
+        self.on_issued()
 
 
 def _self_signed(key_pem: bytes, node: str, now: dt.datetime) -> bytes:

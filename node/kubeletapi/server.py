@@ -7,6 +7,7 @@ import logging
 import socket
 from collections.abc import Awaitable, Callable
 from functools import cache, partial
+from ipaddress import ip_address
 from typing import Final
 
 from node.kubeletapi.access import AccessControl
@@ -39,6 +40,9 @@ async def run(
         parts.events.node("ServingCertificateNotIssued", message, warning=True)
 
     certificate = ServingCertificate(parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.clock)
+    host, port = listener.getsockname()[:2]
+    if images is not None and (ip_address(host).is_unspecified or host == parts.config.address):
+        certificate.on_issued = partial(parts.image_tracker.serve_at, port)
     access = AccessControl(parts.leader.kubelet_access, parts.clock)
     async with asyncio.TaskGroup() as group:
         group.create_task(certificate.run(parts.control))

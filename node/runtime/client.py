@@ -78,9 +78,10 @@ class Containerd:
         """Return call metadata that adds the created resources to a lease."""
         return (*self.metadata, ("containerd-lease", lease))
 
-    async def read_content(self, digest: str) -> bytes:
-        """Return a manifest or a configuration from the content store."""
-        parts = self.content.Read(content_pb2.ReadContentRequest(digest=digest), metadata=self.metadata, timeout=CALL_S)
+    async def read_content(self, digest: str, offset: int = 0, size: int = 0) -> bytes:
+        """Return a small blob from the content store, or a part of a blob. A `size` of 0 means the rest."""
+        request = content_pb2.ReadContentRequest(digest=digest, offset=offset, size=size)
+        parts = self.content.Read(request, metadata=self.metadata, timeout=CALL_S)
         return b"".join([part.data async for part in parts])
 
     def process(self) -> int:

@@ -26,9 +26,10 @@ log = logging.getLogger("node.runtime.images.pull")
 
 PATH: Final = "images"  # in the kubelet API
 NOT_YET: Final = 202  # the body of such a response changes whenever the node has made progress
-CANNOT_SERVE: Final = (404, 429, 503)  # the node lacks the content, or cannot check who is asking
+CANNOT_SERVE: Final = (404, 429, 503)  # the node lacks the content, is busy, or cannot check who is asking
 TIMEOUTS: Final = Timeouts(connect_s=2.0, read_s=15.0)
 FIRST_POLL_S, MAX_POLL_S = 0.05, 1.0
+GRACE_S, MIN_BYTES_PER_S = 60.0, 200_000  # other nodes get this much time for a download, including their own
 PEERS_PER_DOWNLOAD: Final = 3
 AVOID_S: Final = 300.0  # how long a node that has failed is not asked again
 MAX_AVOIDED: Final = 2  # this many failures suggest a firewall, so no node is asked
@@ -90,7 +91,8 @@ class Transfer:
         is_expected: other nodes may wait for it. This is false after a failure, and while this node waits for another
             node itself, so that two nodes cannot wait for each other.
         suppliers: the nodes whose bytes have not been verified yet.
-        skips_peers: other nodes have delivered it wrongly.
+        is_resumed: an earlier pull left its first bytes, which may have come from any node.
+        skips_peers: an attempt has delivered it wrongly.
         is_complete: it is verified, and is in `manifest` or else in containerd.
     """
 
@@ -98,6 +100,7 @@ class Transfer:
     position: int = 0
     is_expected: bool = True
     suppliers: list[ImageSource] = field(default_factory=list)
+    is_resumed: bool = False
     skips_peers: bool = False
     is_complete: bool = False
     manifest: bytes = b""
@@ -124,18 +127,19 @@ class SharedPull:
     def read(self, digest: str, size: int, registry: Download, offset: int) -> Iterator[bytes]:
         """Yield content from `offset` on, from other nodes or else from `registry`. Blocks. `size` is 0 for a manifest."""
         key, transfer = content_key(self._repository, digest), self._transfer(digest)
-        transfer.position, transfer.is_expected = offset, True
+        transfer.position, transfer.is_expected, transfer.is_resumed = offset, True, offset > 0
+        deadline = self._peers.clock.monotonic() + GRACE_S + size / MIN_BYTES_PER_S
         tried: list[str] = []
         while not transfer.skips_peers and len(tried) < PEERS_PER_DOWNLOAD and (peer := self._peers.find(key, tried)):
             tried.append(peer.node)
             transfer.is_expected = False
             try:
-                if (response := self._request(peer, key, transfer.position)) is not None:
+                if (response := self._request(peer, key, transfer.position, deadline)) is not None:
                     transfer.suppliers.append(peer)
-                    yield from _receive(response, transfer, size or MAX_MANIFEST_BYTES)
+                    yield from self._receive(response, transfer, size or MAX_MANIFEST_BYTES, deadline)
                     return
             except TimeoutError:
-                log.warning("node %s has made no progress with %s for %.0f s", peer.node, digest, STALL_S)
+                log.warning("using the registry for %s, because node %s is too slow", digest, peer.node)
                 break
             except RegistryError as error:
                 if self._transport.closed.is_set():
@@ -151,11 +155,11 @@ class SharedPull:
             transfer.is_expected = False
             raise
 
-    def _request(self, peer: ImageSource, key: int, offset: int) -> Response | None:
+    def _request(self, peer: ImageSource, key: int, offset: int, deadline: float) -> Response | None:
         """Wait until a node has the content, and return its response, or None if it will not have it.
 
         Raises:
-            TimeoutError: the node makes no progress.
+            TimeoutError: the node makes no progress, or the deadline has passed.
             RegistryError: the node cannot be reached, or refuses.
         """
         url = f"https://{peer.address}/{PATH}?key={key}&offset={offset}"
@@ -169,11 +173,22 @@ class SharedPull:
                 raise RegistryError(f"HTTP {response.status}: {body.decode(errors='replace').strip()}")
             if body != progress:
                 progress, progress_at = body, self._peers.clock.monotonic()
-            elif self._peers.clock.monotonic() - progress_at > STALL_S:
+            if self._peers.clock.monotonic() > min(progress_at + STALL_S, deadline):
                 raise TimeoutError
             self._transport.closed.wait(pause_s)
             pause_s = min(2 * pause_s, MAX_POLL_S)
         return response
+
+    def _receive(self, response: Response, transfer: Transfer, limit: int, deadline: float) -> Iterator[bytes]:
+        with response:
+            for chunk in filter(None, response.chunks()):
+                if transfer.position + len(chunk) > limit:
+                    raise RegistryError(f"it sent more than {limit} bytes for {transfer.digest}")
+                if self._peers.clock.monotonic() > deadline:
+                    raise TimeoutError
+                transfer.position += len(chunk)
+                metrics.PEER_BYTES.inc(len(chunk))
+                yield chunk
 
     def verified(self, digest: str, manifest: bytes = b"") -> None:
         """Let other nodes have a manifest, or a blob that is now in containerd."""
@@ -181,22 +196,13 @@ class SharedPull:
         transfer.manifest, transfer.suppliers = manifest, []
         transfer.is_complete = True
 
-    def distrust(self, digest: str, problem: str) -> bool:
-        """Record that content could not be used. Return whether another attempt, without other nodes, could help."""
+    def distrust(self, digest: str) -> bool:
+        """Record that content did not arrive intact. Return whether another attempt, without other nodes, could help."""
         transfer = self._transfer(digest)
-        if not transfer.suppliers or self._transport.closed.is_set():
+        has_failed_at_registry = not transfer.is_expected
+        if has_failed_at_registry or self._transport.closed.is_set() or not (transfer.suppliers or transfer.is_resumed):
             return False
-        for peer in transfer.suppliers:
-            self._peers.failed(peer, f"its copy of {digest} could not be used: {problem}")
+        for peer in () if transfer.is_resumed else transfer.suppliers:
+            self._peers.failed(peer, f"its copy of {digest} is damaged")
         transfer.suppliers, transfer.skips_peers = [], True
         return True
-
-
-def _receive(response: Response, transfer: Transfer, limit: int) -> Iterator[bytes]:
-    with response:
-        for chunk in filter(None, response.chunks()):
-            if transfer.position + len(chunk) > limit:
-                raise RegistryError(f"it sent more than {limit} bytes for {transfer.digest}")
-            transfer.position += len(chunk)
-            metrics.PEER_BYTES.inc(len(chunk))
-            yield chunk

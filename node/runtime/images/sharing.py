@@ -5,11 +5,13 @@ The caller decides which images and pulls are shared, and checks that a request 
 
 from __future__ import annotations
 
+import logging
 from collections.abc import AsyncGenerator, Iterable
 from typing import Final
 from urllib.parse import parse_qsl
 
 import grpc
+import grpc.aio
 
 from node.runtime.client import Containerd, ignoring
 from node.runtime.containerd import content_pb2
@@ -18,7 +20,10 @@ from node.runtime.images.peers import NOT_YET, Peers, SharedPull, Tracker, conte
 from node.runtime.interface import Image
 from steersman_common.httpserver import NOT_FOUND, PLAIN, Response, Stream
 
-UPLOADS_AT_ONCE: Final = 6  # further requests are told to wait
+log = logging.getLogger("node.runtime.images.pull")
+
+UPLOADS_AT_ONCE: Final = 32  # enough for ten nodes with three layers each; further nodes look elsewhere
+PIECE_BYTES: Final = 512 << 10  # read one at a time, so that gRPC buffers nothing for a slow node
 BINARY: Final = "application/octet-stream"
 
 
@@ -32,7 +37,6 @@ class Sharing:
         self._held: dict[int, str] = {}  # digests by key
         self._pulls: set[SharedPull] = set()
         self._uploads = 0
-        self._uploaded_bytes = 0
         tracker.keys = self._keys
 
     def hold(self, images: Iterable[Image]) -> None:
@@ -69,8 +73,8 @@ class Sharing:
         digest = complete.digest if complete is not None else self._held.get(key)
         if digest is not None and 0 <= offset <= (size := await self._size(digest)):
             if self._uploads >= UPLOADS_AT_ONCE:
-                return Response(NOT_YET, PLAIN, b"busy, %d bytes sent\n" % self._uploaded_bytes)
-            return Response(200, BINARY, b"", stream=Stream(size - offset, self._upload(digest, offset)))
+                return Response(503, PLAIN, b"too many uploads\n")
+            return Response(200, BINARY, b"", stream=Stream(size - offset, self._upload(digest, offset, size)))
         if positions := [each.position for each in transfers if each.is_expected and not each.is_complete]:
             return Response(NOT_YET, PLAIN, b"downloading, %d bytes received\n" % sum(positions))
         return NOT_FOUND
@@ -82,15 +86,12 @@ class Sharing:
         response = await ignoring(call, *grpc.StatusCode)
         return -1 if response is None else int(response.info.size)
 
-    async def _upload(self, digest: str, offset: int) -> AsyncGenerator[bytes, None]:
-        request = content_pb2.ReadContentRequest(digest=digest, offset=offset)
-        call = self._client.content.Read(request, metadata=self._client.metadata)
+    async def _upload(self, digest: str, offset: int, size: int) -> AsyncGenerator[bytes, None]:
         self._uploads += 1
         try:
-            # After an error the response is short, so the other node continues elsewhere.
-            while part := await ignoring(call.read(), *grpc.StatusCode):
-                self._uploaded_bytes += len(part.data)
-                yield part.data
+            for start in range(offset, size, PIECE_BYTES):
+                yield await self._client.read_content(digest, start, min(PIECE_BYTES, size - start))
+        except grpc.aio.AioRpcError as error:  # the response is short, so the other node continues elsewhere
+            log.warning("cannot send %s to another node: %s", digest, error.details())
         finally:
             self._uploads -= 1
-            call.cancel()

@@ -82,8 +82,9 @@ class Source:
         try:
             await store(chunks)
         except (RegistryError, grpc.aio.AioRpcError) as error:
-            problem = error.details() if isinstance(error, grpc.aio.AioRpcError) else error
-            if self._shared is None or not self._shared.distrust(digest, str(problem)):
+            if isinstance(error, grpc.aio.AioRpcError) and error.code() is not grpc.StatusCode.FAILED_PRECONDITION:
+                raise  # the problem is not the blob's digest or size
+            if self._shared is None or not self._shared.distrust(digest):
                 raise
             await store(chunks)
         if self._shared is not None:
@@ -116,8 +117,8 @@ class Source:
             return self._remote.manifest(digest) if self._cache is None else read()
         try:
             manifest = read()
-        except RegistryError as error:
-            if not self._shared.distrust(digest, str(error)):
+        except RegistryError:
+            if not self._shared.distrust(digest):
                 raise
             manifest = read()
         self._shared.verified(digest, manifest.data)

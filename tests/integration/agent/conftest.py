@@ -222,7 +222,6 @@ class Host:
         self.data = root / name
         self.data.mkdir()
         self.kubelet_dir: Path | None = None
-        self.kubelet_port = 0
         self.runtime = FakeRuntime(plane.clock, images=("busybox",))
         self.network = FakePodNetwork()
         self.task: asyncio.Task[None] | None = None
@@ -234,9 +233,7 @@ class Host:
             self.name, [plane.address], plane.token if token is None else token, ca_hash or plane.authority.hash
         )
         self.agent = Agent(
-            AgentConfig(
-                self.name, "127.0.0.1", self.data, kubelet_dir=self.kubelet_dir, kubelet_port=self.kubelet_port
-            ),
+            AgentConfig(self.name, "127.0.0.1", self.data, kubelet_dir=self.kubelet_dir),
             self.runtime,
             lambda _facts: self.network,
             plane.member_addresses(),

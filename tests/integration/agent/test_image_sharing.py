@@ -1,6 +1,7 @@
 """Nodes download images from each other, with a real leader, real TLS and a containerd for each node."""
 
 import asyncio
+import math
 import shutil
 import ssl
 import tempfile
@@ -11,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 import aiohttp
+import grpc.aio
 import pytest
 
 from control.api import kubeletaccess
@@ -21,7 +23,7 @@ from node.controlplane import imagetracker
 from node.host import mounts
 from node.kubeletapi import certificate, server
 from node.runtime.client import Containerd
-from node.runtime.images import peers, sharing
+from node.runtime.images import peers, unpack
 from node.runtime.images.imagecache import ImageCache
 from node.runtime.images.pull import Images
 from node.runtime.images.sources import PullSettings
@@ -56,7 +58,7 @@ class Machine:
         self.client = Containerd(daemon.socket)
         stack.push_async_callback(self.client.close)
         self.listener = stack.enter_context(httpserver.listen("127.0.0.1", 0))
-        self.host.kubelet_port = self.listener.getsockname()[1]
+        self.port = self.listener.getsockname()[1]
         await self.host.start()
         stack.callback(mounts.unmount, self.host.data / "secrets")
         stack.push_async_callback(self.host.kill)
@@ -89,7 +91,7 @@ class Machine:
         return response
 
     async def status(self, tls, query):
-        url = f"https://127.0.0.1:{self.host.kubelet_port}/images?{query}"
+        url = f"https://127.0.0.1:{self.port}/images?{query}"
         async with aiohttp.ClientSession() as session, session.get(url, ssl=tls) as response:
             return response.status
 
@@ -150,8 +152,7 @@ def hold_layer(registry):
     return began, release
 
 
-async def test_nodes_that_pull_together_download_everything_once(machines, registry, monkeypatch):
-    monkeypatch.setattr(sharing, "UPLOADS_AT_ONCE", 1)
+async def test_nodes_that_pull_together_download_everything_once(machines, registry):
     nodes = await machines(4)
     began, release = hold_layer(registry)
     pulls = asyncio.gather(*(node.pull(registry.name) for node in nodes))
@@ -253,20 +254,89 @@ async def test_a_faulty_node_is_reported_and_fails_no_pull(machines, registry, t
     assert 'from node "node-0"' in warning
 
 
-@pytest.mark.parametrize("fault", ["stalls", "cancels"])
+@pytest.mark.parametrize("fault", ["stalls", "crawls", "cancels"])
 async def test_a_node_stops_waiting_for_a_download_that_will_not_finish(machines, registry, monkeypatch, fault):
     first, second = await machines(2)
+    for limit in ("STALL_S", "GRACE_S"):
+        monkeypatch.setattr(peers, limit, math.inf)
     began, _ = hold_layer(registry)
     stuck = asyncio.ensure_future(first.pull(registry.name))
     await eventually(began.is_set)
+    if fault == "crawls":
+        first.tamper = lambda response: (
+            response._replace(body=b"%d" % len(first.statuses)) if response.status == peers.NOT_YET else response
+        )
+        monkeypatch.setattr(peers, "GRACE_S", 0.2)
+        monkeypatch.setattr(peers, "MIN_BYTES_PER_S", math.inf)
     waiting = asyncio.ensure_future(second.pull(registry.name))
-    await eventually(lambda: peers.NOT_YET in first.statuses)
+    await eventually(lambda: peers.NOT_YET in first.statuses or waiting.done())
     if fault == "stalls":
         monkeypatch.setattr(peers, "STALL_S", 0)
-    else:
+    elif fault == "cancels":
         await first.images.close()
     assert (await waiting).digest == INDEX.digest
     stuck.cancel()
+
+
+async def test_no_node_is_blamed_for_a_full_disk_or_for_what_an_earlier_pull_left(machines, registry, monkeypatch):
+    first, second = await machines(2)
+    await first.pull(registry.name)
+    write = unpack._Pull._write
+
+    async def fill_disk(pull, digest, size, chunks):
+        if digest != LAYER.digest:
+            return await write(pull, digest, size, chunks)
+        await anext(chunks(0))
+        raise grpc.aio.AioRpcError(grpc.StatusCode.UNKNOWN, None, None, "no space left on device")
+
+    async def interrupt(pull, digest, size, chunks):
+        async def damaged_start(_offset):
+            yield b"not the layer"
+            raise asyncio.CancelledError
+
+        await write(pull, digest, size, damaged_start if digest == LAYER.digest else chunks)
+
+    for fault, error in ((fill_disk, RuntimeFailure), (interrupt, asyncio.CancelledError)):
+        monkeypatch.setattr(unpack._Pull, "_write", fault)
+        with pytest.raises(error):
+            await second.pull(registry.name)
+    monkeypatch.setattr(unpack._Pull, "_write", write)
+    assert downloads(registry) == ONCE
+    assert (await second.pull(registry.name)).digest == INDEX.digest
+    assert second.warnings == []
+
+
+async def test_after_two_unreachable_nodes_no_third_one_delays_the_pull(machines, registry):
+    *holders, last = await machines(4)
+    for node in holders:
+        await node.pull(registry.name)
+    for node in holders:
+        await node.stop_serving()
+    await last.pull(registry.name)
+    assert len(last.warnings) == 2
+
+
+async def test_an_upload_outlasts_a_flood_of_idle_connections(machines, registry, monkeypatch):
+    first, second = await machines(2)
+    await first.pull(registry.name)
+    began, flooded = asyncio.Event(), asyncio.Event()
+
+    async def chunks():
+        began.set()
+        await flooded.wait()
+        yield LAYER.data
+
+    first.tamper = only_layer(lambda response: response._replace(stream=httpserver.Stream(len(LAYER.data), chunks())))
+    pull = asyncio.ensure_future(second.pull(registry.name))
+    await began.wait()
+    monkeypatch.setattr(httpserver, "MAX_CONNECTIONS", 1)
+    idle = [await asyncio.open_connection("127.0.0.1", first.port) for _ in range(2)]
+    await idle[0][0].read()  # until the server closes it
+    flooded.set()
+    await pull
+    for _, writer in idle:
+        writer.close()
+    assert (downloads(registry), second.warnings) == (ONCE, [])
 
 
 async def test_a_leader_that_does_not_answer_is_asked_once(machines, registry, plane, monkeypatch):

@@ -1,6 +1,6 @@
 from collections import Counter
 
-from control.sessions.imagetracker import REFERRAL_BURST, REFERRAL_PERIOD_S, ImageTracker
+from control.sessions.imagetracker import MAX_SOURCES, REFERRAL_BURST, REFERRAL_PERIOD_S, ImageTracker
 from steersman.v1.node_pb2 import ImageOffer, ImageQuery
 
 
@@ -24,3 +24,15 @@ def test_only_other_nodes_that_can_serve_are_named():
     tracker.forget("a")
     tracker.offer("b", ImageOffer(port=10250, keys=[8]))
     assert (find(tracker, "c"), find(tracker, "d")) == ("", "c")
+
+
+def test_an_offer_that_found_no_room_counts_when_it_is_repeated():
+    tracker, offer = ImageTracker(lambda _: "192.0.2.1"), ImageOffer(port=10250, keys=[7])
+    others = [f"node-{number}" for number in range(MAX_SOURCES)]
+    for node in ("first", *others, "last"):
+        tracker.offer(node, offer)
+    for node in others:
+        tracker.forget(node)
+    for node in ("first", "last"):
+        tracker.offer(node, offer)
+    assert {find(tracker, "a"), find(tracker, "b")} == {"first", "last"}
