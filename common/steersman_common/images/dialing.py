@@ -19,6 +19,7 @@ from urllib.parse import SplitResult, unquote, urlsplit
 
 from steersman.clock import SystemClock
 from steersman_common.images.errors import Cause, RegistryError
+from steersman_common.ipfamilies import host_port
 
 NEXT_ADDRESS_S: Final = 0.25  # the delay before also trying a host's next address (RFC 8305)
 # Pythons from conda, uv and python.org do not look where the system keeps its CA certificates.
@@ -60,7 +61,7 @@ def dial(host: str, port: int, timeout_s: float) -> socket.socket:
     try:
         connection = _first_to_answer(addresses, deadline)
     except OSError as error:
-        raise unreachable(f"{host}:{port}", error) from error
+        raise unreachable(host_port(host, port), error) from error
     connection.settimeout(timeout_s)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connection
@@ -195,7 +196,7 @@ def dial_proxy(proxy: SplitResult, timeout_s: float) -> socket.socket:
 def tunnel(proxy: SplitResult, host: str, port: int, timeout_s: float) -> socket.socket:
     """A connection to a host through a proxy (CONNECT). Raises RegistryError."""
     connection = dial_proxy(proxy, timeout_s)
-    target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    target = host_port(host, port)
     headers = "".join(f"{name}: {value}\r\n" for name, value in {"Host": target, **proxy_headers(proxy)}.items())
     try:
         connection.sendall(f"CONNECT {target} HTTP/1.1\r\n{headers}\r\n".encode())

@@ -94,14 +94,18 @@ class Response:
         self._release: Callable[[bool], None] | None = release
         self._complete = raw.length == 0
 
-    def chunks(self) -> Iterator[bytes]:
-        """The body. If the connection is lost, everything that arrived comes first. Raises RegistryError."""
+    def chunks(self, arrived: Callable[[int], None] = lambda _: None) -> Iterator[bytes]:
+        """The body. If the connection is lost, everything that arrived comes first. Raises RegistryError.
+
+        `arrived` is called with the size of each read from the connection, which is usually much less than a chunk.
+        """
         # Some servers compress although the request did not ask for it.
         gzipped = self.headers.get("Content-Encoding", "").lower() == "gzip"
         inflater = zlib.decompressobj(zlib.MAX_WBITS | 16) if gzipped else None
         buffer = bytearray()
         try:
             while data := self._raw.read1(CHUNK_BYTES if inflater is None else 4096):
+                arrived(len(data))
                 buffer += data if inflater is None else inflater.decompress(data)
                 if len(buffer) >= CHUNK_BYTES:
                     yield bytes(buffer)

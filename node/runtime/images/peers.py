@@ -29,7 +29,8 @@ NOT_YET: Final = 202  # the body of such a response changes whenever the node ha
 CANNOT_SERVE: Final = (404, 429, 503)  # the node lacks the content, is busy, or cannot check who is asking
 TIMEOUTS: Final = Timeouts(connect_s=2.0, read_s=15.0)
 FIRST_POLL_S, MAX_POLL_S = 0.05, 1.0
-GRACE_S, MIN_BYTES_PER_S = 60.0, 200_000  # other nodes get this much time for a download, including their own
+MIN_BYTES_PER_S: Final = 200_000  # for another node's download, and for its upload to this node
+WAIT_GRACE_S, UPLOAD_GRACE_S = 60.0, 10.0  # in addition to the time that this rate allows
 PEERS_PER_DOWNLOAD: Final = 3
 AVOID_S: Final = 300.0  # how long a node that has failed is not asked again
 MAX_AVOIDED: Final = 2  # this many failures suggest a firewall, so no node is asked
@@ -68,16 +69,20 @@ class Peers:
 
     def find(self, key: int, tried: Collection[str]) -> ImageSource | None:
         """Return the next node to ask."""
-        oldest = self.clock.monotonic() - AVOID_S
-        avoided = [node for node, failed_at in self._failed_at.copy().items() if failed_at > oldest]
-        if len(avoided) >= MAX_AVOIDED:
+        if len(avoided := self._avoided()) >= MAX_AVOIDED:
             return None
         return asyncio.run_coroutine_threadsafe(self._tracker.find(key, [*avoided, *tried]), self._loop).result()
+
+    def _avoided(self) -> list[str]:
+        oldest = self.clock.monotonic() - AVOID_S
+        return [node for node, failed_at in self._failed_at.copy().items() if failed_at > oldest]
 
     def failed(self, peer: ImageSource, problem: str) -> None:
         """Report a node's failure, and avoid that node for a while."""
         self._failed_at[peer.node] = self.clock.monotonic()
         message = f'Cannot get images from node "{peer.node}", so they come from elsewhere: {problem}'
+        if len(self._avoided()) >= MAX_AVOIDED:
+            message += f". Several nodes have failed, so only registries are used for up to {AVOID_S / 60:g} minutes"
         log.warning("%s", message)
         self._loop.call_soon_threadsafe(self._warn, message)
 
@@ -111,6 +116,7 @@ class SharedPull:
 
     def __init__(self, repository: str, peers: Peers, on_close: Callable[[SharedPull], None]) -> None:
         self.transfers: dict[int, Transfer] = {}  # by key
+        self.suppliers: set[str] = set()  # the nodes that have sent anything
         self._repository = repository
         self._peers = peers
         self._on_close = on_close
@@ -128,7 +134,7 @@ class SharedPull:
         """Yield content from `offset` on, from other nodes or else from `registry`. Blocks. `size` is 0 for a manifest."""
         key, transfer = content_key(self._repository, digest), self._transfer(digest)
         transfer.position, transfer.is_expected, transfer.is_resumed = offset, True, offset > 0
-        deadline = self._peers.clock.monotonic() + GRACE_S + size / MIN_BYTES_PER_S
+        deadline = self._peers.clock.monotonic() + WAIT_GRACE_S + size / MIN_BYTES_PER_S
         tried: list[str] = []
         while not transfer.skips_peers and len(tried) < PEERS_PER_DOWNLOAD and (peer := self._peers.find(key, tried)):
             tried.append(peer.node)
@@ -136,10 +142,11 @@ class SharedPull:
             try:
                 if (response := self._request(peer, key, transfer.position, deadline)) is not None:
                     transfer.suppliers.append(peer)
-                    yield from self._receive(response, transfer, size or MAX_MANIFEST_BYTES, deadline)
+                    self.suppliers.add(peer.node)
+                    yield from self._receive(response, transfer, size or MAX_MANIFEST_BYTES)
                     return
             except TimeoutError:
-                log.warning("using the registry for %s, because node %s is too slow", digest, peer.node)
+                log.warning("using the registry for %s, because node %s downloads it too slowly", digest, peer.node)
                 break
             except RegistryError as error:
                 if self._transport.closed.is_set():
@@ -179,13 +186,19 @@ class SharedPull:
             pause_s = min(2 * pause_s, MAX_POLL_S)
         return response
 
-    def _receive(self, response: Response, transfer: Transfer, limit: int, deadline: float) -> Iterator[bytes]:
+    def _receive(self, response: Response, transfer: Transfer, limit: int) -> Iterator[bytes]:
+        deadline = self._peers.clock.monotonic() + UPLOAD_GRACE_S
+
+        def check_rate(size: int) -> None:
+            nonlocal deadline
+            deadline += size / MIN_BYTES_PER_S
+            if self._peers.clock.monotonic() > deadline:
+                raise RegistryError(f"it sends less than {MIN_BYTES_PER_S / 1000:g} kB/s")
+
         with response:
-            for chunk in filter(None, response.chunks()):
+            for chunk in filter(None, response.chunks(check_rate)):
                 if transfer.position + len(chunk) > limit:
                     raise RegistryError(f"it sent more than {limit} bytes for {transfer.digest}")
-                if self._peers.clock.monotonic() > deadline:
-                    raise TimeoutError
                 transfer.position += len(chunk)
                 metrics.PEER_BYTES.inc(len(chunk))
                 yield chunk

@@ -405,7 +405,10 @@ class Images:
         self._offer()
         elapsed_s = self._clock.monotonic() - began
         metrics.PULL_SECONDS.observe(elapsed_s)
-        log.info("image pulled %s", fields(name=name, digest=image.digest, seconds=f"{elapsed_s:.3f}"))
+        from_nodes = ",".join(source.nodes) or "none"
+        log.info(
+            "image pulled %s", fields(name=name, digest=image.digest, seconds=f"{elapsed_s:.3f}", from_nodes=from_nodes)
+        )
         built_for = Platform.of(config)
         if built_for.architecture and built_for not in self._platform.runs():
             display_name = namespaces.unqualified(ref).familiar

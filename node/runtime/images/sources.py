@@ -72,6 +72,11 @@ class Source:
         if self._shared is not None:
             self._shared.close()
 
+    @property
+    def nodes(self) -> list[str]:
+        """The other nodes that have sent parts of the image."""
+        return sorted(self._shared.suppliers) if self._shared is not None else []
+
     async def manifests(self, platform: Platform) -> list[Manifest]:
         """The manifests from the top one down to the image for a platform."""
         return await in_thread(lambda: select(self.top or self._manifest(self.digest), platform, self._stored_manifest))

@@ -112,6 +112,7 @@ class Machine:
 async def machines(plane, tmp_path, monkeypatch):
     monkeypatch.setattr(certificate, "CHECK_PERIOD_S", 0.02)
     monkeypatch.setattr(imagetracker, "ANSWER_S", 60)
+    monkeypatch.setattr(peers, "UPLOAD_GRACE_S", 60)
     monkeypatch.setattr(peers, "TIMEOUTS", peers.Timeouts(60, 60))
     authenticator = Authenticator(revocations=plane.revocations)
     plane.sessions.review_access = partial(kubeletaccess.review, authenticator, ClusterAuthorizer(plane.store))
@@ -257,7 +258,7 @@ async def test_a_faulty_node_is_reported_and_fails_no_pull(machines, registry, t
 @pytest.mark.parametrize("fault", ["stalls", "crawls", "cancels"])
 async def test_a_node_stops_waiting_for_a_download_that_will_not_finish(machines, registry, monkeypatch, fault):
     first, second = await machines(2)
-    for limit in ("STALL_S", "GRACE_S"):
+    for limit in ("STALL_S", "WAIT_GRACE_S"):
         monkeypatch.setattr(peers, limit, math.inf)
     began, _ = hold_layer(registry)
     stuck = asyncio.ensure_future(first.pull(registry.name))
@@ -266,7 +267,7 @@ async def test_a_node_stops_waiting_for_a_download_that_will_not_finish(machines
         first.tamper = lambda response: (
             response._replace(body=b"%d" % len(first.statuses)) if response.status == peers.NOT_YET else response
         )
-        monkeypatch.setattr(peers, "GRACE_S", 0.2)
+        monkeypatch.setattr(peers, "WAIT_GRACE_S", 0.2)
         monkeypatch.setattr(peers, "MIN_BYTES_PER_S", math.inf)
     waiting = asyncio.ensure_future(second.pull(registry.name))
     await eventually(lambda: peers.NOT_YET in first.statuses or waiting.done())
@@ -306,6 +307,24 @@ async def test_no_node_is_blamed_for_a_full_disk_or_for_what_an_earlier_pull_lef
     assert second.warnings == []
 
 
+async def test_a_slow_upload_is_abandoned_before_its_first_chunk_is_complete(machines, registry, monkeypatch):
+    first, second = await machines(2)
+    await first.pull(registry.name)
+
+    async def trickle():
+        while True:
+            yield b"x"
+            await asyncio.sleep(0.01)
+
+    def slow(response):
+        monkeypatch.setattr(peers, "UPLOAD_GRACE_S", 0.1)
+        return response._replace(stream=httpserver.Stream(len(LAYER.data), trickle()))
+
+    first.tamper = only_layer(slow)
+    await second.pull(registry.name)
+    assert "sends less than 200 kB/s" in second.warnings[0]
+
+
 async def test_after_two_unreachable_nodes_no_third_one_delays_the_pull(machines, registry):
     *holders, last = await machines(4)
     for node in holders:
@@ -313,7 +332,7 @@ async def test_after_two_unreachable_nodes_no_third_one_delays_the_pull(machines
     for node in holders:
         await node.stop_serving()
     await last.pull(registry.name)
-    assert len(last.warnings) == 2
+    assert ["only registries" in warning for warning in last.warnings] == [False, True]
 
 
 async def test_an_upload_outlasts_a_flood_of_idle_connections(machines, registry, monkeypatch):
