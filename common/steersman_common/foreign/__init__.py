@@ -47,7 +47,10 @@ def installed(objects: Iterable[Manifest]) -> set[str]:
 
 def review(manifest: Manifest, installed: Collection[str] = (), *, enabled: bool = True) -> list[Finding]:
     """Return a finding for each foreign setting of a manifest, except for those of the `installed` projects."""
-    findings = list(dict.fromkeys(finding for finding in _findings(manifest) if finding.project not in installed))
+    distinct = dict.fromkeys(_findings(manifest))
+    if not distinct:  # as for nearly every write
+        return []
+    findings = [finding for finding in distinct if finding.project not in installed]
     faulty = {finding.key for finding in findings if finding.effect != WORKS}
     return [
         _without_default(finding) if finding.needs_default and not enabled else finding

@@ -28,6 +28,7 @@ from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
 
 Manifest = Mapping[str, Any]
 
+_MAPPINGS: Final = (dict, Mapping)  # dict comes first, because testing for an abstract class is several times slower
 RANCHER_PROVISIONER: Final = re.compile(r"rancher\.io/local-path|cluster\.local/.*local-path-provisioner")
 RANCHER_PARAMETERS: Final = re.compile("nodePath|nodeAffinityKey|(path|user|group|perm|allowUnsafePath)Pattern")
 K3S_PATH: Final = re.compile(r"(/var/lib/rancher|/etc/rancher|(/var)?/run/(k3s|flannel))(/.*)?")
@@ -41,8 +42,10 @@ def select(value: Any, path: str) -> list[Any]:
     """Return the values at a dotted path. Lists are flattened, and missing or malformed parts are skipped."""
     items = [value]
     for name in path.split("."):
-        children = [item[name] for item in items if isinstance(item, Mapping) and item.get(name) is not None]
-        items = [item for child in children for item in (child if isinstance(child, list | tuple) else (child,))]
+        parents, items = items, []
+        for parent in parents:
+            if isinstance(parent, _MAPPINGS) and (child := parent.get(name)) is not None:
+                items += child if isinstance(child, (list, tuple)) else (child,)
         if not items:
             break
     return items
@@ -55,8 +58,13 @@ def text(value: Any, path: str) -> str:
 
 def mapping(value: Any, path: str) -> dict[str, str]:
     """Merge the mappings at a dotted path into one mapping of strings."""
-    maps = (item for item in select(value, path) if isinstance(item, Mapping))
-    return {str(key): str(entry) for item in maps for key, entry in item.items() if entry is not None}
+    return {
+        str(key): str(entry)
+        for item in select(value, path)
+        if isinstance(item, _MAPPINGS)
+        for key, entry in item.items()
+        if entry is not None
+    }
 
 
 def pod_templates(manifest: Manifest) -> list[Any]:
@@ -181,7 +189,7 @@ def _mentions(texts: Iterable[Any]) -> Iterator[Finding]:
     """Search an application's configuration for the patterns in `MENTIONS`. Yield each project's first match."""
     content, projects = "\n".join(map(str, texts)), set()
     for project, pattern, effect, problem, remedy in MENTIONS if content else ():
-        if project not in projects and (match := re.search(pattern, content)):
+        if project not in projects and (match := pattern.search(content)):
             projects.add(project)
             yield Finding(project, effect, match[0], problem.format(match[0]), remedy)
 

@@ -6,6 +6,7 @@ misplaced keys get a warning too. docs/reference/k3s.md describes this table for
 
 from __future__ import annotations
 
+import re
 from typing import Final, NamedTuple
 
 from steersman_common.foreign.findings import (
@@ -164,28 +165,28 @@ OBJECTS: Final = {
 MENTIONS: Final = (
     (
         TRAEFIK,
-        r"traefik\.(kube-system|traefik\.svc|traefik-system)",
+        re.compile(r"traefik\.(kube-system|traefik\.svc|traefik-system)"),
         IGNORED,
         "the host name {} needs Traefik's Service",
         USE_PROXIES,
     ),
     (
         TRAEFIK,
-        r"traefik\b",
+        re.compile(r"traefik\b"),
         DIFFERENT,
         "the configuration mentions Traefik, which is not installed",
         "check that it does not need Traefik's logs, metrics, dashboard or kinds",
     ),
     (
         COREDNS,
-        r"kube-dns[-.a-z]{0,60}:9153",
+        re.compile(r"kube-dns[-.a-z]{0,60}:9153"),
         IGNORED,
         "CoreDNS's metrics at {} do not exist",
         "the built-in DNS has the metrics steersman_dns_* (docs/reference/metrics.md)",
     ),
     (
         K3S,
-        r"10\.4[23]\.0\.0/1[56]|10\.43\.0\.10?\b",
+        re.compile(r"10\.4[23]\.0\.0/1[56]|10\.43\.0\.10?\b"),
         DIFFERENT,
         "{} is from k3s's default ranges for pods and Services",
         "compare it with this cluster's --cluster-cidr and --service-cidr",
