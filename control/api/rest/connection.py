@@ -23,6 +23,7 @@ from aiohttp import web
 from multidict import CIMultiDict
 
 from control.api.authentication import peer_certificate
+from control.api.rest.outbox import Outbox
 from control.api.rest.request import LongRunningError, Request
 from control.api.rest.responses import Response
 
@@ -99,6 +100,7 @@ class Connection(asyncio.Protocol):
         aiohttp: creates the protocol that takes over the connection.
         http2: creates the protocol for a client that has negotiated HTTP/2.
         connections: the set of open connections. This connection adds and removes itself.
+        outbox: sends the short responses.
         idle_s: seconds without a request after which the connection is closed.
     """
 
@@ -109,6 +111,7 @@ class Connection(asyncio.Protocol):
         aiohttp: Callable[[], asyncio.Protocol],
         http2: Callable[[], asyncio.Protocol],
         connections: set[Connection],
+        outbox: Outbox,
         idle_s: float,
     ) -> None:
         self._loop = loop
@@ -117,6 +120,7 @@ class Connection(asyncio.Protocol):
         self._aiohttp = aiohttp
         self._http2 = http2
         self._connections = connections
+        self._outbox = outbox
         self._idle_s = idle_s
         self._active_at = loop.time()
         self._timer: asyncio.TimerHandle | None = None
@@ -187,6 +191,7 @@ class Connection(asyncio.Protocol):
             method, target = message.parser.get_method().decode(), message.target.decode("utf-8", "surrogateescape")
             self.under_way = True
             self._next_request.set_result(Request(method, target, message.headers, self, message.body))
+            self._outbox.hold()
 
     def finish(self) -> None:
         """Close the connection after the current request has been answered."""
@@ -194,7 +199,12 @@ class Connection(asyncio.Protocol):
         if not self.under_way:
             self._close()
 
+    def _write(self, data: bytes) -> None:
+        if self.transport is not None:  # the client may have disconnected while the response was held
+            self.transport.write(data)
+
     def _close(self) -> None:
+        self._outbox.flush()
         if self.transport is not None:
             self.transport.close()
 
@@ -238,7 +248,7 @@ class Connection(asyncio.Protocol):
             await response.compress()
         head, body = _head(response, int(self._loop.time())), response.body
         if len(body) <= INLINE_BODY_BYTES:
-            self.transport.write(head + body)
+            self._outbox.send(self._write, head + body)
         else:
             view = memoryview(body)
             self.transport.writelines((head, view[:WRITE_CHUNK_BYTES]))
@@ -253,6 +263,7 @@ class Connection(asyncio.Protocol):
         transport, successor = self.transport, self._aiohttp()
         if transport is None:
             return
+        self._outbox.flush()
         self._detach()
         transport.resume_reading()  # before the handover, because aiohttp may pause reading again
         transport.set_protocol(successor)

@@ -24,6 +24,7 @@ from control.api.rest import responses
 from control.api.rest.bodies import BODY_LIMIT
 from control.api.rest.connection import HEADERS_LIMIT, Connection
 from control.api.rest.grpc_bridge import GrpcBridge
+from control.api.rest.outbox import Outbox
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.api.rest.router import Router
@@ -82,9 +83,12 @@ class RestServer:
             lingering_time=1.0,
         )
         loop = asyncio.get_running_loop()
+        outbox = Outbox(loop)
 
         def connection() -> Connection:
-            return Connection(loop, self._router.handle, server, self._bridge.protocol, self._ordinary, KEEPALIVE_S)
+            return Connection(
+                loop, self._router.handle, server, self._bridge.protocol, self._ordinary, outbox, KEEPALIVE_S
+            )
 
         try:
             self._listener = await loop.create_server(

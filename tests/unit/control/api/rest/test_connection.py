@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 from multidict import CIMultiDict
 
 from control.api.rest.connection import REQUEST_BUFFER_BYTES, Connection
+from control.api.rest.outbox import MAX_HELD, Outbox
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
 
@@ -27,6 +29,8 @@ class Wire(asyncio.Transport):
         self.protocol: Any = None
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
+        assert not self.closed
+        assert self.protocol is None
         self.sent += data
 
     def close(self) -> None:
@@ -55,7 +59,8 @@ class Successor(asyncio.Protocol):
 class Served:
     """A connection that echoes its requests; `held` ones are answered only when released."""
 
-    def __init__(self) -> None:
+    def __init__(self, outbox: Outbox | None = None) -> None:
+        loop = asyncio.get_running_loop()
         self.wire, self.successor = Wire(), Successor()
         self.requests: list[Request] = []
         self.held: asyncio.Event | None = None
@@ -64,7 +69,7 @@ class Served:
         self.status = 200
         self.error: BaseException | None = None
         self.connection = Connection(
-            asyncio.get_running_loop(), self.handle, lambda: self.successor, Successor, self.kept, idle_s=60.0
+            loop, self.handle, lambda: self.successor, Successor, self.kept, outbox or Outbox(loop), idle_s=60.0
         )
         self.connection.connection_made(self.wire)
 
@@ -84,6 +89,7 @@ class Served:
             self.wire.protocol or self.connection.data_received(piece)
         while self.connection.under_way and not self.wire.protocol and not self.wire.closed:
             await asyncio.sleep(0)
+        await asyncio.sleep(0)  # the response to a pipelined request is held until the next turn
         return [answer.partition(b"\r\n\r\n")[2] for answer in self.wire.sent.split(b"HTTP/1.1 ")[1:]]
 
 
@@ -211,3 +217,54 @@ async def test_a_connection_that_ends_answers_what_was_asked() -> None:
     served.held.set()
     assert await served.get() == [b"body"]
     assert served.wire.closed
+
+
+async def _sharing_an_outbox(count: int) -> list[Served]:
+    outbox = Outbox(asyncio.get_running_loop())
+    clients = [Served(outbox) for _ in range(count)]
+    await asyncio.sleep(0)  # the connections' tasks now wait for requests
+    return clients
+
+
+async def test_requests_that_arrive_together_are_answered_in_groups_within_one_turn() -> None:
+    waiting, *clients = await _sharing_an_outbox(MAX_HELD + 3)
+    waiting.held = asyncio.Event()
+    answered: list[int] = []
+    for served in (waiting, *clients):
+        asyncio.get_running_loop().call_soon(lambda: answered.append(sum(bool(each.wire.sent) for each in clients)))
+        served.connection.data_received(GET)
+    await asyncio.sleep(0)
+    assert set(answered) == {0, MAX_HELD}
+    assert all(served.wire.sent for served in clients)
+    assert not waiting.wire.sent
+
+
+@pytest.mark.parametrize(
+    "action",
+    [
+        Connection.finish,
+        lambda connection: connection.data_received(GET),
+        lambda connection: connection.data_received(GET.replace(b"GET", b"HEAD")),
+    ],
+    ids=["close", "next request", "handover"],
+)
+async def test_a_held_response_is_sent_before_its_connection_moves_on(action: Callable[[Connection], None]) -> None:
+    first, second = await _sharing_an_outbox(2)
+    sent: list[bytes] = []
+    loop = asyncio.get_running_loop()
+    first.connection.data_received(POST)
+    loop.call_soon(lambda: sent.append(first.wire.sent))
+    loop.call_soon(action, first.connection)
+    loop.call_soon(lambda: sent.append(first.wire.sent))
+    second.connection.data_received(GET)
+    await asyncio.sleep(0)
+    assert sent[0] == b""
+    assert sent[1].endswith(b"body")
+
+
+async def test_a_client_that_disconnects_does_not_affect_the_other_held_responses() -> None:
+    first, second = await _sharing_an_outbox(2)
+    first.connection.data_received(GET)
+    asyncio.get_running_loop().call_soon(first.connection.connection_lost, None)
+    assert await second.get(POST) == [b"body"]
+    assert first.wire.sent == b""
