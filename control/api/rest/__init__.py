@@ -8,7 +8,7 @@ reads         get and list                    writes        create, update, patc
 watches       watch                           discovery     /api and /apis
 health        /healthz, /livez and /readyz    streams       exec, attach, port-forward and logs
 aggregation   API groups of other servers     audit         audit log entries
-metrics       request metrics
+metrics       request metrics                 outbox        sends short responses in groups
 """
 
 from __future__ import annotations
