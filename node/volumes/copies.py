@@ -4,7 +4,7 @@ A clone of a disk image is a point-in-time copy: its file system is frozen durin
 writes. With reflinks (XFS, Btrfs) that is nearly instant. Plain directories and block volumes cannot be frozen, so stop
 their writers before cloning them.
 
-A copy appears when it is complete. `freezing` thaws the original even if the agent is killed meanwhile.
+A clone appears when it is complete and synced. `freezing` thaws the original even if the agent is killed meanwhile.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatt
     try:
         with freezing.frozen([place], notes) if formatted else flushed(diskimage.attach(original)):
             run(*COPY, str(original), str(temporary))
+        run("sync", str(temporary))
     except OSError:
         temporary.unlink(missing_ok=True)  # the partial copy may have filled the disk
         raise

@@ -31,6 +31,7 @@ from typing import Any, Final
 import msgspec
 
 from node.host import mounts as kernel
+from node.host.commands import run
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
@@ -231,6 +232,7 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
                 _copy_directory(volume, original)
             else:
                 raise ConfigError(f'the clone source "{original}" no longer exists')
+        sync_directory(path.parent)
         record_layout(volume, notes)
 
 
@@ -248,6 +250,7 @@ def _copy_directory(volume: PersistentVolume, original: Path) -> None:
     if quota.project_of(original):
         quota.limit(temporary, size_of(volume))
     copies.copy_directory(original, temporary)
+    run("sync", "--file-system", str(temporary))
     temporary.rename(path)
 
 

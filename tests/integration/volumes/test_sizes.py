@@ -21,6 +21,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
+from steersman._files import write_atomically
 from steersman.types import Pod
 from steersman_common.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from tests.patience import wait_until
@@ -150,6 +151,29 @@ def test_a_crashed_file_system_is_recovered_with_its_synced_data(disk: Disk, tmp
     assert (place / "log").read_bytes() == b"committed"
     mounts.unmount(place)
     run("e2fsck", "-f", "-n", str(image))
+
+
+@pytest.mark.parametrize("name", ["pvc-1", "clone"])
+@pytest.mark.parametrize("size", ["", WATCHED])
+def test_a_new_volume_or_clone_survives_a_power_cut(disk: Disk, size: str, name: str) -> None:
+    """A copy of the host's disk lacks the cached writes, as the disk does after a power cut."""
+    host, after_cut, volumes = disk.folder / "host.img", disk.folder / "cut.img", disk.folder / "volumes"
+    run("mkfs.ext4", "-q", str(host), "100M")
+    volumes.mkdir()
+    run("mount", "-o", "loop", str(host), str(volumes))
+    volume = disk.use("16Mi").volume
+    assert volume is not None
+    volume.metadata.annotations[SIZE] = size
+    place = provisioned.prepare(volume, disk.notes)
+    write_atomically(place / "row", "committed", durable=True)
+    if name == "clone":
+        volume = disk.copy_of(place, name, "16Mi")
+        provisioned.copy(volume, disk.notes)
+    run("cp", str(host), str(after_cut))
+    mounts.unmount(place)
+    mounts.unmount(volumes)
+    run("mount", "-o", "loop", str(after_cut), str(volumes))
+    assert (provisioned.prepare(volume, disk.notes) / "row").read_text() == "committed"
 
 
 def test_an_image_is_used_although_its_note_is_empty(disk: Disk) -> None:
