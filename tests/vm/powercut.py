@@ -1,0 +1,116 @@
+"""Cuts a guest's power while SQLite commits rows on volumes, and checks the rows after the next boot.
+
+`scripts/check-kernel` runs this module with QEMU's command line as its arguments, and without any in the guest.
+Each case has its own disk, so that no other case flushes it. nbdkit gives the disk a write cache that is lost too.
+"""
+
+import os
+import random
+import re
+import sqlite3
+import sys
+import tempfile
+import termios
+from collections import Counter
+from contextlib import ExitStack, closing
+from itertools import product
+from pathlib import Path
+from subprocess import DEVNULL, PIPE, Popen
+from threading import Barrier, Thread
+
+from node.host.commands import run
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import provisioned
+from steersman_common.localvolumes import SIZE, WATCHED
+from tests.patience import wait_until
+
+CUTS = 5
+SIZES = {"reserved": "256Mi", "sparse": "2Gi", WATCHED: "256Mi"}  # the last is a plain directory
+BODY = "printf('%.3000c', char(65 + id % 26))"
+# A case is the host's file system, the kind of volume, and SQLite's journal_mode and synchronous.
+CONTROLS = ["ext4 sparse wal off", "ext4 sparse wal full nobarrier"]  # must lose rows: no syncs, and no flushes
+IMAGES = product(("ext4", "xfs"), ("reserved", "sparse"), ("wal full", "delete full", "delete extra"))
+CASES = [*CONTROLS, "ext4 watched delete full", *map(" ".join, IMAGES)]
+
+
+def report(line: str) -> None:
+    os.write(1, f"{line}\n".encode())
+    termios.tcdrain(1)
+
+
+def recover_and_write(case: str, device: Path, all_recovered: Barrier) -> None:
+    """Create or recover a volume as the agent does, report its rows, and commit more rows until the power is cut."""
+    host, kind, journal, synchronous, *mount_options = case.split()
+    disk = Path(tempfile.mkdtemp())
+    run("mount", "-t", host, str(device), str(disk))
+    spec = {"capacity": {"storage": SIZES[kind]}, "local": {"path": f"{disk}/volumes/pvc-{device.name}"}}
+    metadata = {"name": "pvc-1", "annotations": {SIZE: kind} if kind == WATCHED else {}}
+    directory = provisioned.prepare(PersistentVolume.from_dict({"metadata": metadata, "spec": spec}), disk / "notes")
+    for option in mount_options:
+        run("mount", "-o", f"remount,{option}", str(directory))
+    try:
+        with closing(sqlite3.connect(directory / "rows.db")) as database:
+            (rows,) = database.execute(f"select count(*) from rows where body = {BODY}").fetchone()
+            (state,) = database.execute("pragma integrity_check").fetchone()
+    except sqlite3.DatabaseError as error:
+        rows, state = 0, str(error)
+    report(f"{case}: recovered {rows}, {state}")
+    if case in CONTROLS or state != "ok":
+        for file in directory.glob("rows.db*"):
+            file.unlink()
+    database = sqlite3.connect(directory / "rows.db", isolation_level=None)
+    database.executescript(f"""
+        pragma journal_mode={journal}; pragma synchronous={synchronous}; pragma wal_autocheckpoint=50;
+        create table if not exists rows (id integer primary key, body text)""")
+    insert = f"insert into rows select id, {BODY} from (select coalesce(max(id), 0) + 1 as id from rows)"
+    all_recovered.wait()
+    while True:
+        report(f"{case}: committed {database.execute(insert).lastrowid}")
+
+
+def boot(qemu: list[str], disks: list[Path]) -> str:
+    """Run the guest until every case has committed some rows, cut its power, and return its console output."""
+    with ExitStack() as stack:
+        for disk in disks:
+            socket = Path(tempfile.mkdtemp(dir=disk.parent), "nbd")
+            server = Popen(["nbdkit", "-f", "--unix", socket, "--filter=cache", "file", disk, "cache=writeback"])
+            stack.callback(stack.enter_context(server).kill)
+            wait_until(socket.exists, "nbdkit listens")
+            qemu = [*qemu, "-drive", f"file=nbd:unix:{socket},format=raw,if=virtio,discard=unmap"]
+        machine = stack.enter_context(Popen(qemu, stdin=DEVNULL, stdout=PIPE, text=True))
+        stack.callback(machine.kill)
+        console, commits, enough = "", Counter[str](), random.randint(10, 40)
+        for line in machine.stdout or ():
+            console += line
+            commits.update(re.findall(r"(.*): committed", line))
+            if all(commits[case] >= enough for case in CASES):
+                machine.kill()
+        assert all(commits[case] >= enough for case in CASES), f"the guest failed:\n{console}"
+        return console
+
+
+def main(qemu: list[str]) -> None:
+    with tempfile.TemporaryDirectory(prefix="steersman-power-", dir="/var/tmp") as directory:
+        disks = [Path(directory, str(number)) for number in range(len(CASES))]
+        for disk, case in zip(disks, CASES, strict=True):
+            run("truncate", "--size=1G", str(disk))
+            run(f"mkfs.{case.split()[0]}", "-q", str(disk))
+        console, lost_rows = boot(qemu, disks), set()
+        for cut in range(1, CUTS + 1):
+            committed = dict(re.findall(r"(.*): committed (\d+)\n", console))
+            console = boot(qemu, disks)
+            for case in CASES:
+                ((rows, state),) = re.findall(rf"{case}: recovered (\d+), (.*)", console)
+                print(f"cut {cut}: {case}: {committed[case]} committed, {rows} recovered, {state}", flush=True)
+                # A commit deletes the rollback journal, and SQLite syncs that deletion only with synchronous=extra.
+                if state != "ok" or int(committed[case]) - int(rows) > (1 if "delete full" in case else 0):
+                    lost_rows.add(case)
+    assert lost_rows == set(CONTROLS), f"exactly the controls must lose rows, but these cases did: {lost_rows}"
+
+
+if __name__ == "__main__" and sys.argv[1:]:
+    main(sys.argv[1:])
+elif __name__ == "__main__":
+    barrier = Barrier(len(CASES))
+    for case, device in zip(CASES, sorted(Path("/dev").glob("vd?")), strict=True):
+        Thread(target=recover_and_write, args=(case, device, barrier)).start()
