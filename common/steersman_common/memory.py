@@ -45,7 +45,7 @@ def trim() -> None:
         libc.malloc_trim(0)
 
 
-def collect_cycles() -> None:
+async def collect_cycles() -> None:
     """Free the cycles that closed connections leave. A quiet process never reaches the collector's own threshold."""
     if sys.getallocatedblocks() <= MAX_COLLECTED_OBJECTS:
         gc.collect()
@@ -55,7 +55,7 @@ async def trim_after_bursts(
     cpu_time: Callable[[], float] = time.process_time,
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     trim: Callable[[], None] = trim,
-    collect: Callable[[], None] = collect_cycles,
+    collect: Callable[[], Awaitable[None]] = collect_cycles,
 ) -> None:
     """Trim whenever this process has worked and is quiet again, until cancelled."""
     trimmed_at = collected_at = 0.0
@@ -68,7 +68,7 @@ async def trim_after_bursts(
             continue
         collecting = now - collected_at >= (WORK_BETWEEN_TRIMS_S if share < IDLE_SHARE else WORK_BETWEEN_COLLECTIONS_S)
         if collecting:
-            collect()
+            await collect()
             collected_at = now
         if collecting or now - trimmed_at >= WORK_BETWEEN_TRIMS_S:
             await asyncio.to_thread(trim)

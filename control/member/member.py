@@ -407,11 +407,11 @@ class Member:
             self._auditor.close()
         log.info("member %s stopped", self.config.name)
 
-    def release_memory(self) -> None:
+    async def release_memory(self) -> None:
         """Free what a burst has left in memory. Call this while the member is quiet."""
         if isinstance(self.store, EmbeddedStore):
-            self.store.raft.release_log()
-        memory.collect_cycles()
+            await self.store.raft.release_log()
+        await memory.collect_cycles()
 
     # --- every member ---
 

@@ -572,10 +572,12 @@ class RaftNode:
 
     # --- snapshots ------------------------------------------------------------------------------------------------------
 
-    def release_log(self) -> None:
+    async def release_log(self) -> None:
         """Write the next snapshot early if that frees much of the log's memory. Call this while the member is quiet."""
         if self._core is not None:
             self._maybe_snapshot(self._core, self.config.quiet_snapshot_bytes)
+        if self._snapshotting is not None:
+            await asyncio.wait([self._snapshotting])  # the log is freed only when the snapshot is durable
 
     def _maybe_snapshot(self, core: Core, after_bytes: int) -> None:
         due = (

@@ -16,10 +16,11 @@ async def trims_and_collections(periods):
             raise asyncio.CancelledError
         passed.append(periods[len(passed)])
 
+    async def collect() -> None:
+        collections.append(len(passed))
+
     with pytest.raises(asyncio.CancelledError):
-        await memory.trim_after_bursts(
-            lambda: sum(passed), sleep, lambda: trims.append(len(passed)), lambda: collections.append(len(passed))
-        )
+        await memory.trim_after_bursts(lambda: sum(passed), sleep, lambda: trims.append(len(passed)), collect)
     return trims, collections
 
 

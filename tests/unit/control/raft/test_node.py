@@ -250,15 +250,15 @@ async def test_a_quiet_member_releases_a_long_log_but_not_a_short_one(cluster: C
     await cluster.start("a", members="a")
     leader = await cluster.leader()
     await leader.propose(b"short")
-    leader.release_log()
-    assert leader._snapshotting is None
+    await leader.release_log()
+    assert leader.status().snapshot_index == 0
 
     for _ in range(10):
         await leader.propose(b"x" * 500)
     assert leader.status().first_index == 1
-    leader.release_log()
+    await leader.release_log()
 
-    await cluster.until(lambda: leader.status().first_index > 10)
+    assert leader.status().first_index > 10  # the caller trims the heap next
     await cluster.crash("a")
     await cluster.start("a", members="a")
     await (await cluster.leader()).barrier()
