@@ -5,6 +5,7 @@ Packages are only ever added. containerd keeps its configuration, because the ag
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -68,12 +69,11 @@ def prepare(
 ) -> None:
     """Prepare the host, and record that it belongs to `cluster`. Raises InstallError."""
     # Optional packages are tried only once, so that a host that cannot get them does not ask its mirrors at every run.
-    optional = (
-        []
-        if host.layout.cluster_file.exists()
-        else _missing_optional_packages(runs_pods=runs_pods, runs_member=runs_member)
-    )
+    is_new = not host.layout.cluster_file.exists()
+    optional = _missing_optional_packages(runs_pods=runs_pods, runs_member=runs_member) if is_new else []
     _install(host, packages.packages_of(missing_programs(runs_pods=runs_pods)), optional)
+    if is_new and runs_pods:
+        _install_igzip(host)
     for directory in (host.layout.etc, host.layout.data):
         host.directory(directory)
     host.write(host.layout.cluster_file, f"{cluster}\n")
@@ -107,6 +107,13 @@ def _install(host: Host, required: list[str], optional: list[str]) -> None:
         if required:
             raise InstallError(problem)
         host.warn(f"the optional packages {names} were not installed: {problem}")
+
+
+def _install_igzip(host: Host) -> None:
+    """Install ISA-L's igzip if containerd would unpack images with it, which it does from version 2.0 on."""
+    major = re.search(r"\sv?(\d+)\.\d", run("containerd", "--version", check=False))
+    if major and int(major[1]) >= 2 and not packages.find("igzip"):
+        _install(host, [], ["isa-l-tools" if packages.package_manager() == "dnf" else "isal"])
 
 
 def _configure_kernel(host: Host, modules: Sequence[str], sysctls: Mapping[str, object]) -> None:

@@ -1,4 +1,4 @@
-"""The clock timer stays only where it is needed and safe."""
+"""The clock timer and optional packages are installed only where they are needed and safe."""
 
 import re
 import subprocess
@@ -48,3 +48,22 @@ def test_the_clock_moves_only_by_the_length_of_a_suspension(tmp_path, wrong_s, s
         date = f'date() {{ [ "$1" = +%s ] && echo {uptime} || echo "$1"; }};'
         output += subprocess.check_output(["sh", "-ec", date + script], cwd=tmp_path, text=True)
     assert output == (f"--set=+{suspended_s} seconds\n" if suspended_s else "")
+
+
+@pytest.mark.parametrize(
+    ("version", "manager", "expected"),
+    [
+        ("containerd github.com/containerd/containerd/v2 2.1.9+unknown", "apt", ["--optional", "isal"]),
+        ("containerd containerd.io v2.1.4 75cb2b71", "dnf", ["--optional", "isa-l-tools"]),
+        ("containerd github.com/containerd/containerd 1.6.20~ds1 1.6.20~ds1-1+b1", "apt", []),
+        ("", "apt", []),  # a dry run has not installed containerd
+    ],
+)
+def test_igzip_is_installed_only_for_a_containerd_that_uses_it(monkeypatch, version, manager, expected):
+    arguments = []
+    monkeypatch.setattr(system, "run", lambda *_words, **_: version)
+    monkeypatch.setattr(system.packages, "find", lambda _program: None)
+    monkeypatch.setattr(system.packages, "package_manager", lambda: manager)
+    monkeypatch.setattr(system.debian, "install", lambda *words: arguments.extend(words))
+    system._install_igzip(Host(Layout()))
+    assert arguments == expected
