@@ -17,7 +17,8 @@ from typing import Final
 
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8  # options of mallopt(3)
 # By default, each thread has its own arena with its own free memory. A member with many objects then uses 20% more.
-ARENAS: Final = 2
+# Even a second arena keeps memory, because `malloc_trim` returns the free end of the first arena only.
+ARENAS: Final = 1
 CHECK_PERIOD_S: Final = 5.0
 BUSY_SHARE: Final = 0.25  # a fraction of a core. A busier process is not trimmed, because new pages cost CPU time.
 # CPU time between trims; a trim scans all free memory, so an idle process should rarely repeat it.

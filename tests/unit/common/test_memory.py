@@ -1,4 +1,6 @@
 import asyncio
+import subprocess
+import sys
 
 import pytest
 
@@ -30,3 +32,25 @@ async def test_memory_is_trimmed_once_after_each_burst_and_never_during_one() ->
 
 async def test_cycles_are_collected_rarely_under_light_load_and_once_when_it_ends() -> None:
     assert await trims_and_collections([LIGHT] * 6 + [IDLE, IDLE]) == ([1, 2, 3, 4, 5, 6, 7], [5, 7])
+
+
+BURST_IN_A_THREAD = """
+import threading
+from steersman_common import memory
+
+memory.configure_malloc(memory.M_ARENA_MAX, memory.ARENAS)
+memory.configure_malloc(memory.M_TRIM_THRESHOLD, 64 << 20)  # as in a member
+anonymous_kb = lambda: int(open("/proc/self/status").read().partition("RssAnon:")[2].split()[0])
+before = anonymous_kb()
+thread = threading.Thread(target=lambda: [bytearray(100_000) for _ in range(400)])
+thread.start()
+thread.join()
+memory.trim()
+print(anonymous_kb() - before)
+"""
+
+
+def test_a_trim_returns_the_memory_that_another_thread_has_freed() -> None:
+    kept_kb = int(subprocess.check_output([sys.executable, "-c", BURST_IN_A_THREAD]))
+
+    assert kept_kb < 10_000
