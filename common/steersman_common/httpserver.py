@@ -147,6 +147,7 @@ async def _serve_connection(
                 if response.stream and request.method != "HEAD":
                     streaming.add(asyncio.current_task())
                     await _send(response.stream, writer, timeout)
+                    streaming.discard(asyncio.current_task())
                 if not writer.is_closing():  # a TLS transport that is closed twice cannot be aborted
                     writer.close()
                 await writer.wait_closed()

@@ -36,6 +36,10 @@ AVOID_S: Final = 300.0  # how long a node that has failed is not asked again
 MAX_AVOIDED: Final = 2  # this many failures suggest a firewall, so no node is asked
 
 
+class _TooSlowError(Exception):
+    """Another node works, but too slowly. That is no fault of the node: it may be sending to many others."""
+
+
 class Tracker(Protocol):
     """The leader's record of which node has what. Implemented by `node.controlplane.imagetracker`."""
 
@@ -130,10 +134,15 @@ class SharedPull:
     def _transfer(self, digest: str) -> Transfer:
         return self.transfers.setdefault(content_key(self._repository, digest), Transfer(digest))
 
+    def start_at(self, digest: str, offset: int) -> None:
+        """Record how much of a blob containerd or the image cache already has."""
+        self._transfer(digest).is_resumed |= offset > 0
+
     def read(self, digest: str, size: int, registry: Download, offset: int) -> Iterator[bytes]:
         """Yield content from `offset` on, from other nodes or else from `registry`. Blocks. `size` is 0 for a manifest."""
         key, transfer = content_key(self._repository, digest), self._transfer(digest)
-        transfer.position, transfer.is_expected, transfer.is_resumed = offset, True, offset > 0
+        transfer.position, transfer.is_expected = offset, True
+        self.start_at(digest, offset)
         deadline = self._peers.clock.monotonic() + WAIT_GRACE_S + size / MIN_BYTES_PER_S
         tried: list[str] = []
         while not transfer.skips_peers and len(tried) < PEERS_PER_DOWNLOAD and (peer := self._peers.find(key, tried)):
@@ -145,8 +154,8 @@ class SharedPull:
                     self.suppliers.add(peer.node)
                     yield from self._receive(response, transfer, size or MAX_MANIFEST_BYTES)
                     return
-            except TimeoutError:
-                log.warning("using the registry for %s, because node %s downloads it too slowly", digest, peer.node)
+            except _TooSlowError:
+                log.warning("using the registry for %s, because node %s is too slow", digest, peer.node)
                 break
             except RegistryError as error:
                 if self._transport.closed.is_set():
@@ -166,7 +175,7 @@ class SharedPull:
         """Wait until a node has the content, and return its response, or None if it will not have it.
 
         Raises:
-            TimeoutError: the node makes no progress, or the deadline has passed.
+            _TooSlowError: the node makes no progress, or the deadline has passed.
             RegistryError: the node cannot be reached, or refuses.
         """
         url = f"https://{peer.address}/{PATH}?key={key}&offset={offset}"
@@ -181,7 +190,7 @@ class SharedPull:
             if body != progress:
                 progress, progress_at = body, self._peers.clock.monotonic()
             if self._peers.clock.monotonic() > min(progress_at + STALL_S, deadline):
-                raise TimeoutError
+                raise _TooSlowError
             self._transport.closed.wait(pause_s)
             pause_s = min(2 * pause_s, MAX_POLL_S)
         return response
@@ -191,9 +200,10 @@ class SharedPull:
 
         def check_rate(size: int) -> None:
             nonlocal deadline
-            deadline += size / MIN_BYTES_PER_S
-            if self._peers.clock.monotonic() > deadline:
-                raise RegistryError(f"it sends less than {MIN_BYTES_PER_S / 1000:g} kB/s")
+            now = self._peers.clock.monotonic()
+            deadline = min(deadline + size / MIN_BYTES_PER_S, now + UPLOAD_GRACE_S)
+            if now > deadline:
+                raise _TooSlowError
 
         with response:
             for chunk in filter(None, response.chunks(check_rate)):
@@ -201,7 +211,9 @@ class SharedPull:
                     raise RegistryError(f"it sent more than {limit} bytes for {transfer.digest}")
                 transfer.position += len(chunk)
                 metrics.PEER_BYTES.inc(len(chunk))
+                paused_at = self._peers.clock.monotonic()
                 yield chunk
+                deadline += self._peers.clock.monotonic() - paused_at  # this node's own disk took that time
 
     def verified(self, digest: str, manifest: bytes = b"") -> None:
         """Let other nodes have a manifest, or a blob that is now in containerd."""

@@ -97,6 +97,8 @@ class Source:
 
     async def blob(self, digest: str, size: int, offset: int = 0) -> AsyncIterator[bytes]:
         """The bytes of a blob from `offset` on."""
+        if self._shared is not None:
+            self._shared.start_at(digest, offset)
         chunks = self._read(digest, size, offset, partial(self._download, digest, size))
         while (chunk := await in_thread(lambda: next(chunks, None))) is not None:
             yield chunk

@@ -322,7 +322,7 @@ async def test_a_slow_upload_is_abandoned_before_its_first_chunk_is_complete(mac
 
     first.tamper = only_layer(slow)
     await second.pull(registry.name)
-    assert "sends less than 200 kB/s" in second.warnings[0]
+    assert (downloads(registry)[LAYER.digest], second.warnings) == (2, [])
 
 
 async def test_after_two_unreachable_nodes_no_third_one_delays_the_pull(machines, registry):
