@@ -233,6 +233,23 @@ async def test_exec_over_spdy_carries_both_ways_and_reports_how_it_ended(served:
     await served.duplexes[0].closed.wait()
 
 
+async def test_a_client_gets_pongs_while_its_pings_wait_behind_its_input(
+    served: Served, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("control.api.rest.streams.command.PING_S", 0.01)
+    served.taking = False
+    async with (
+        asyncio.timeout(PATIENCE_S),
+        aiohttp.ClientSession() as session,
+        session.ws_connect(f"http://127.0.0.1:{served.port}/exec", autoping=False) as socket,
+    ):
+        await socket.send_bytes(b"\x00input")
+        await socket.ping()
+        while (await socket.receive()).type is not aiohttp.WSMsgType.PONG:
+            pass
+        served.duplexes[0].taking.set()
+
+
 @pytest.mark.parametrize("spoken", ["websocket", "spdy"])
 async def test_a_client_that_vanishes_while_its_input_is_not_taken_leaves_nothing_behind(
     served: Served, spoken: str, monkeypatch: pytest.MonkeyPatch

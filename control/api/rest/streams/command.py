@@ -164,11 +164,16 @@ class SocketClient:
         await self._websocket.close()
 
     async def ping(self) -> None:
-        """Send pings until cancelled."""
+        """Send pings and unsolicited pongs until cancelled.
+
+        kubectl gives up after a minute without a pong. Its own pings wait behind its input, which takes longer than
+        that on a slow link to the node, or if the command reads slowly.
+        """
         while not self._websocket.closed:
             await asyncio.sleep(PING_S)
             try:
                 await self._websocket.ping()
+                await self._websocket.pong()
             except ConnectionError:
                 return
 
