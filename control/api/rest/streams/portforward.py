@@ -39,8 +39,8 @@ TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
 CHANNEL_PROTOCOLS: Final = ("v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io", "base64.channel.k8s.io")
 MAX_UNPAIRED_STREAMS: Final = 512  # streams that wait for their other half; more are refused
 MAX_QUEUED_MESSAGES: Final = 16  # messages of one channel that wait for its connection
-# How long a connection stays open after the client half-closes it. kubectl does not report whether that client is still
-# reading.
+# After the client has half-closed a connection, a period of this length without output closes it. kubectl does not
+# report whether that client is still reading.
 HALF_CLOSED_S: Final = 60.0
 MAX_PORTS: Final = 64  # per plain WebSocket, because a channel number must fit in one byte
 
@@ -122,16 +122,25 @@ async def _forward_stream(data: SpdyStream, dial: Dial) -> str:
         duplex = await dial(int(port))
     except ApiError as refusal:
         return refusal.message
+    wrote = asyncio.Event()
+
+    async def write(chunk: bytes) -> None:
+        wrote.set()
+        await data.write(chunk)
 
     async def relay_input() -> None:
         while chunk := await data.read():
             await duplex.send(StreamFrame(stdin=chunk))
         await duplex.send(StreamFrame(close_stdin=True))
-        with suppress(TimeoutError):
-            async with asyncio.timeout(HALF_CLOSED_S):
-                await data.reset.wait()
+        while True:
+            wrote.clear()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(HALF_CLOSED_S):
+                    await data.reset.wait()
+            if data.reset.is_set() or not wrote.is_set():
+                return
 
-    return await _relay(duplex, relay_input(), data.write)
+    return await _relay(duplex, relay_input(), write)
 
 
 async def _relay(duplex: Duplex, relay_input: Awaitable[None], write: Callable[[bytes], Awaitable[None]]) -> str:

@@ -27,3 +27,21 @@ async def test_data_for_a_closed_port_does_not_block_other_ports(is_refused: boo
     async with asyncio.timeout(PATIENCE_S):
         await portforward._serve_channels(websocket, writer, [1, 2], AsyncMock(side_effect=[closed, working]))
     working.send.assert_awaited_once_with(StreamFrame(stdin=b"hello"))
+
+
+async def test_a_half_closed_connection_stays_open_while_the_pod_sends() -> None:
+    pieces, output, received = [b"one", b"two", b"three"], asyncio.Queue(), asyncio.Queue()
+
+    async def a_minute_passes() -> None:
+        if pieces:
+            output.put_nowait(StreamFrame(stdout=pieces.pop(0)))
+            await received.get()
+        raise TimeoutError
+
+    stream = AsyncMock(headers={"port": "80"}, read=AsyncMock(return_value=b""), write=received.put)
+    stream.reset = Mock(wait=a_minute_passes, is_set=lambda: False)
+    duplex = AsyncMock(receive=output.get)
+    async with asyncio.timeout(PATIENCE_S):
+        await portforward._forward_stream(stream, AsyncMock(return_value=duplex))
+    assert not pieces
+    duplex.close.assert_awaited_once()
