@@ -67,9 +67,9 @@ class Channels:
             piece = view[offset : offset + MESSAGE_BYTES]
             if self.textual:
                 text = b"%d%b" % (channel, base64.b64encode(piece))
-                parts += _message_header(TEXT_MESSAGE, len(text)), text
+                parts += message_header(TEXT_MESSAGE, len(text)), text
             else:
-                parts += _message_header(BINARY_MESSAGE, 1 + len(piece)), bytes((channel,)), piece
+                parts += message_header(BINARY_MESSAGE, 1 + len(piece)), bytes((channel,)), piece
         return b"".join(parts)
 
     def decode(self, message: bytes | str) -> tuple[int, bytes]:
@@ -103,8 +103,14 @@ class Channels:
         return []
 
 
-def _message_header(kind: int, length: int) -> bytes:
-    """Return the header of a server's WebSocket message of less than 64 KiB (RFC 6455, section 5.2)."""
+def message_header(kind: int, length: int) -> bytes:
+    """Return the header of a server's WebSocket message (RFC 6455, section 5.2).
+
+    >>> [message_header(BINARY_MESSAGE, length).hex() for length in (125, 126, 65_535, 65_536)]
+    ['827d', '827e007e', '827effff', '827f0000000000010000']
+    """
+    if length >= 1 << 16:
+        return bytes((kind, 127)) + length.to_bytes(8, "big")
     return bytes((kind, length)) if length < 126 else bytes((kind, 126)) + length.to_bytes(2, "big")
 
 

@@ -21,7 +21,7 @@ import aiohttp
 from aiohttp import WSMsgType, web
 
 from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
-from control.api.rest.streams.channels import Channels
+from control.api.rest.streams.channels import BINARY_MESSAGE, Channels, message_header
 from steersman.errors import ApiError, bad_request
 
 READ_BUFFER_BYTES: Final = 256 << 10  # bytes that wait for a reader before the transport is paused
@@ -114,19 +114,19 @@ class UpgradedConnection:
         return await self._input.read()
 
     async def write(self, data: bytes) -> None:
-        await _write(self._protocol, data, self._peer)
+        await _write(self._protocol, self._peer, data)
 
     async def close(self) -> None:
         if self._protocol.transport is not None:
             self._protocol.transport.close()
 
 
-async def _write(protocol: Any, data: bytes, peer: str) -> None:
+async def _write(protocol: Any, peer: str, *pieces: bytes) -> None:
     """Write to one of aiohttp's connections, and wait until the peer keeps up. Raises ConnectionError."""
     transport = protocol.transport
     if transport is None or transport.is_closing():
         raise ConnectionResetError(f"the {peer} disconnected")
-    transport.write(data)
+    transport.writelines(pieces)
     await protocol._drain_helper()  # noqa: SLF001 - as aiohttp's own writers do
 
 
@@ -145,13 +145,17 @@ class ChannelWriter:
         """Send data. It is discarded if the client is gone, which the reader of the WebSocket notices."""
         if not self._websocket.closed:
             with suppress(ConnectionError):
-                await _write(self._protocol, self.channels.encode(channel, data), "client")
+                await _write(self._protocol, "client", self.channels.encode(channel, data))
 
 
 class WebSocketConnection:
-    """Bytes in the binary messages of a WebSocket."""
+    """Bytes in the binary messages of a WebSocket.
 
-    def __init__(self, websocket: web.WebSocketResponse) -> None:
+    Writing bypasses aiohttp, which would send a large message's header separately, and so wake the client twice.
+    """
+
+    def __init__(self, request: web.Request, websocket: web.WebSocketResponse) -> None:
+        self._protocol = request.protocol
         self._websocket = websocket
 
     async def read(self) -> bytes:
@@ -166,7 +170,7 @@ class WebSocketConnection:
     async def write(self, data: bytes) -> None:
         if self._websocket.closed:
             raise ConnectionResetError("the client disconnected")
-        await self._websocket.send_bytes(data)
+        await _write(self._protocol, "client", message_header(BINARY_MESSAGE, len(data)), data)
 
     async def close(self) -> None:
         with suppress(ConnectionError):

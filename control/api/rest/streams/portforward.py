@@ -52,7 +52,7 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
     if requests_upgrade(request, "websocket"):
         if TUNNEL in subprotocols(request):
             websocket = await accept_websocket(request, (TUNNEL,))
-            await _serve_spdy(WebSocketConnection(websocket), dial)
+            await _serve_spdy(WebSocketConnection(request, websocket), dial)
             return websocket
         ports = _ports(request)
         websocket = await accept_websocket(request, CHANNEL_PROTOCOLS)

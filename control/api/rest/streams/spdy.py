@@ -33,7 +33,7 @@ FIRST_WINDOW: Final = 64 << 10  # the initial flow control window, in bytes
 MAX_CONTROL: Final = 16 << 10  # bytes in one control frame; Kubernetes' clients send only a few headers
 MAX_HEADERS: Final = 64 << 10  # bytes of one header block, unpacked
 MAX_STREAMS: Final = 1_024  # the most open streams, enough for 512 connections of one port-forward
-DATA_CHUNK: Final = 256 << 10  # bytes of one frame that we send
+DATA_CHUNK: Final = 512 << 10  # bytes of one frame that we send; as much as an agent's frame holds
 
 
 class SpdyError(Exception):
