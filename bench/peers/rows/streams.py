@@ -112,7 +112,7 @@ EXEC = Row(
     _exec,
     (Measure("exec true", "s", 1.2), Measure("exec, output", "MB/s", 1.5), Measure("exec, input", "MB/s")),
 )
-PORT_FORWARD = Row("port-forward", _port_forward, (Measure("port-forward", "MB/s", 1.2),), "port-forward")
+PORT_FORWARD = Row("port-forward", _port_forward, (Measure("port-forward", "MB/s", 1.5),), "port-forward")
 LATENCY = Row(
     "copy-latency",
     _latency_during_copy,
