@@ -28,11 +28,12 @@ CONTROL: Final = Path("/dev/loop-control")
 MEBIBYTE: Final = 1 << 20
 BLOCK: Final = 4096
 # From linux/loop.h.
-LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C05, 0x4C08
+LOOP_CLR_FD, LOOP_SET_STATUS64, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C04, 0x4C05, 0x4C08
 LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
 LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
 AUTOCLEAR, DIRECT_IO = 4, 16  # loop_config flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
+LOOP_FLAGS: Final = struct.Struct("=52sI176s")  # loop_info64: …, flags, …
 # Flags in the ext4 superblock. CLEAN means unmounted without errors, and RECOVER means that the journal must be
 # replayed.
 CLEAN, RECOVER = 1, 4
@@ -295,12 +296,19 @@ def _superblock(image: Path) -> _Superblock:
     return _Superblock(int(low | high << 32) * BLOCK, clean, inodes_per_group > SPARSE_INODES, magic == EXT4_MAGIC)
 
 
-def attach(image: Path) -> Path:
-    """Return an image's loop device, attaching one if necessary. Raises OSError."""
-    device = _device(image)
-    if not device:
-        device = run("losetup", "--find", "--show", str(image)).strip()
-        _enable_direct_io(device)
+def attach(image: Path, *, cancel_detach: bool = False) -> Path:
+    """Return an image's loop device, attaching one if necessary. Raises OSError.
+
+    `cancel_detach` is for a block volume that a pod will use. If an earlier `detach` still waited for a user of the
+    device, the device would be freed afterwards, and could then belong to another volume.
+    """
+    for existing in _open_devices(image):
+        before, flags, after = LOOP_FLAGS.unpack(fcntl.ioctl(existing, LOOP_GET_STATUS64, bytes(LOOP_FLAGS.size)))
+        if cancel_detach and flags & AUTOCLEAR:
+            fcntl.ioctl(existing, LOOP_SET_STATUS64, LOOP_FLAGS.pack(before, flags & ~AUTOCLEAR, after))
+        return Path(existing.name)
+    device = run("losetup", "--find", "--show", str(image)).strip()
+    _enable_direct_io(device)
     return Path(device)
 
 

@@ -153,7 +153,7 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
         if volume.metadata.annotations.keys() & {RESTORED_FROM, ADOPTED}:
             _drop_old_description(volume)
         if is_block(volume):
-            path = diskimage.attach(image)
+            path = diskimage.attach(image, cancel_detach=True)
         elif image.exists():
             diskimage.mount(image, path, size_of(volume), discard=not _is_reserved(volume))
         _grow(volume)

@@ -268,6 +268,16 @@ def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk
     wait_until(lambda: attached() == [str(other)], "the device is free")  # whoever looks at it just now holds it
 
 
+def test_a_block_volume_that_is_used_again_keeps_a_device_that_was_about_to_be_freed(disk: Disk) -> None:
+    use = disk.use("4Mi", volumeMode="Block")
+    assert use.volume is not None
+    image = provisioned.image_of(use.volume)
+    with disk.plugin.set_up(use).open("rb"):  # as udev does, which delays the detaching
+        diskimage.detach(image)
+        device = disk.plugin.set_up(use)
+    assert run("losetup", "--noheadings", "--output", "AUTOCLEAR,BACK-FILE", str(device)).split() == ["0", str(image)]
+
+
 def test_directories_of_before_images_go_on(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     use = disk.use("64Ki")
     with monkeypatch.context() as patched:
