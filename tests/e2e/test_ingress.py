@@ -72,7 +72,10 @@ def test_the_guestbook_opens_at_every_node(lab: Lab, namespace: str) -> None:
             lambda node=node: "says frontend" in lab.on(lab.members[0], plain % node.address, check=False),
             f"the guestbook opens at {node.name}",
         )
-    assert "returns 200" in lab.run("why", f"https://{HOST}:8443/", "-n", namespace).stdout
+    eventually(
+        lambda: "returns 200" in lab.run("why", f"https://{HOST}:8443/", "-n", namespace).stdout,
+        "every node's proxy serves the Gateway too",
+    )
 
     def admit(peer: dict) -> None:
         spec = {"podSelector": {}, "ingress": [{"from": [peer]}]}
