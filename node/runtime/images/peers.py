@@ -100,7 +100,6 @@ class Transfer:
         is_expected: other nodes may wait for it. This is false after a failure, and while this node waits for another
             node itself, so that two nodes cannot wait for each other.
         suppliers: the nodes whose bytes have not been verified yet.
-        is_resumed: an earlier pull left its first bytes, which may have come from any node.
         skips_peers: an attempt has delivered it wrongly.
         is_complete: it is verified, and is in `manifest` or else in containerd.
     """
@@ -109,7 +108,6 @@ class Transfer:
     position: int = 0
     is_expected: bool = True
     suppliers: list[ImageSource] = field(default_factory=list)
-    is_resumed: bool = False
     skips_peers: bool = False
     is_complete: bool = False
     manifest: bytes = b""
@@ -121,6 +119,8 @@ class SharedPull:
     def __init__(self, repository: str, peers: Peers, on_close: Callable[[SharedPull], None]) -> None:
         self.transfers: dict[int, Transfer] = {}  # by key
         self.suppliers: set[str] = set()  # the nodes that have sent anything
+        self._resumed: set[str] = set()  # digests whose first bytes an earlier pull got, perhaps from a faulty node
+        self._slow: set[str] = set()  # nodes that this pull does not ask again
         self._repository = repository
         self._peers = peers
         self._on_close = on_close
@@ -136,7 +136,8 @@ class SharedPull:
 
     def start_at(self, digest: str, offset: int) -> None:
         """Record how much of a blob containerd or the image cache already has."""
-        self._transfer(digest).is_resumed |= offset > 0
+        if offset:
+            self._resumed.add(digest)
 
     def read(self, digest: str, size: int, registry: Download, offset: int) -> Iterator[bytes]:
         """Yield content from `offset` on, from other nodes or else from `registry`. Blocks. `size` is 0 for a manifest."""
@@ -144,18 +145,17 @@ class SharedPull:
         transfer.position, transfer.is_expected = offset, True
         self.start_at(digest, offset)
         deadline = self._peers.clock.monotonic() + WAIT_GRACE_S + size / MIN_BYTES_PER_S
-        tried: list[str] = []
+        tried = list(self._slow)
         while not transfer.skips_peers and len(tried) < PEERS_PER_DOWNLOAD and (peer := self._peers.find(key, tried)):
             tried.append(peer.node)
             transfer.is_expected = False
             try:
                 if (response := self._request(peer, key, transfer.position, deadline)) is not None:
-                    transfer.suppliers.append(peer)
-                    self.suppliers.add(peer.node)
-                    yield from self._receive(response, transfer, size or MAX_MANIFEST_BYTES)
+                    yield from self._receive(peer, response, transfer, size or MAX_MANIFEST_BYTES)
                     return
             except _TooSlowError:
                 log.warning("using the registry for %s, because node %s is too slow", digest, peer.node)
+                self._slow.add(peer.node)
                 break
             except RegistryError as error:
                 if self._transport.closed.is_set():
@@ -195,7 +195,7 @@ class SharedPull:
             pause_s = min(2 * pause_s, MAX_POLL_S)
         return response
 
-    def _receive(self, response: Response, transfer: Transfer, limit: int) -> Iterator[bytes]:
+    def _receive(self, peer: ImageSource, response: Response, transfer: Transfer, limit: int) -> Iterator[bytes]:
         deadline = self._peers.clock.monotonic() + UPLOAD_GRACE_S
 
         def check_rate(size: int) -> None:
@@ -206,13 +206,17 @@ class SharedPull:
                 raise _TooSlowError
 
         with response:
-            for chunk in filter(None, response.chunks(check_rate)):
+            for chunk in response.chunks(check_rate):
                 if transfer.position + len(chunk) > limit:
                     raise RegistryError(f"it sent more than {limit} bytes for {transfer.digest}")
                 transfer.position += len(chunk)
+                if peer not in transfer.suppliers:
+                    transfer.suppliers.append(peer)
+                    self.suppliers.add(peer.node)
                 metrics.PEER_BYTES.inc(len(chunk))
                 paused_at = self._peers.clock.monotonic()
-                yield chunk
+                if chunk:
+                    yield chunk
                 deadline += self._peers.clock.monotonic() - paused_at  # this node's own disk took that time
 
     def verified(self, digest: str, manifest: bytes = b"") -> None:
@@ -224,10 +228,10 @@ class SharedPull:
     def distrust(self, digest: str) -> bool:
         """Record that content did not arrive intact. Return whether another attempt, without other nodes, could help."""
         transfer = self._transfer(digest)
-        has_failed_at_registry = not transfer.is_expected
-        if has_failed_at_registry or self._transport.closed.is_set() or not (transfer.suppliers or transfer.is_resumed):
+        has_failed_at_registry, is_resumed = not transfer.is_expected, digest in self._resumed
+        if has_failed_at_registry or self._transport.closed.is_set() or not (transfer.suppliers or is_resumed):
             return False
-        for peer in () if transfer.is_resumed else transfer.suppliers:
+        for peer in () if is_resumed else transfer.suppliers:
             self._peers.failed(peer, f"its copy of {digest} is damaged")
         transfer.suppliers, transfer.skips_peers = [], True
         return True

@@ -238,6 +238,7 @@ def sending(data, length):
         pytest.param(only_layer(damaged), True, 0, id="damaged layer, with a cache"),
         pytest.param(sending(LAYER.data[:1000], len(LAYER.data)), False, 1000, id="interrupted"),
         pytest.param(sending(LAYER.data[:1000], 1000), False, 0, id="short"),
+        pytest.param(sending(b"", 0), False, 0, id="empty"),
         pytest.param(sending(LAYER.data + b"x", len(LAYER.data) + 1), False, None, id="long"),
         pytest.param(None, False, 0, id="unreachable"),
     ],
