@@ -56,4 +56,4 @@ PODS = Row(
     ),
 )
 UPDATE = Row("update", _update, (Measure("rolling update of {updated_pods} pods", "s", 5),))
-PULL = Row("pull", _pull, (Measure("pull, unpack and start an image of {image_mb:,} MB", "s"),))
+PULL = Row("pull", _pull, (Measure("pull, unpack and start an image of {image_mb:,} MB", "s", 1.5),))
