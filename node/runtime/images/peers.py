@@ -145,7 +145,7 @@ class SharedPull:
         transfer.position, transfer.is_expected = offset, True
         self.start_at(digest, offset)
         deadline = self._peers.clock.monotonic() + WAIT_GRACE_S + size / MIN_BYTES_PER_S
-        tried = list(self._slow)
+        tried = list(self._slow)  # they count towards the limit, which bounds the time that slow nodes can cost
         while not transfer.skips_peers and len(tried) < PEERS_PER_DOWNLOAD and (peer := self._peers.find(key, tried)):
             tried.append(peer.node)
             transfer.is_expected = False
