@@ -14,7 +14,7 @@ import dataclasses
 import logging
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -54,7 +54,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman_common import foreign, mesh
 from steersman_common.cancellation import is_cancelled
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
-from steersman_common.ipfamilies import FAMILIES, Family, family_of
+from steersman_common.ipfamilies import FAMILIES, family_of
 from steersman_common.networkpolicies import ParsedNetworkPolicy
 
 log = logging.getLogger(__name__)
@@ -288,12 +288,12 @@ class IngressController:
         return service_addresses or tuple(
             address
             for family in FAMILIES
-            for address in sorted(_address(node, "ExternalIP", "InternalIP", family=family) for node in nodes)
+            for address in sorted(node.address("ExternalIP", "InternalIP", family=family) for node in nodes)
             if address
         )
 
     def _node_addresses(self) -> list[str]:
-        return sorted(filter(None, (_address(node, "InternalIP") for node in self._serving_nodes())))
+        return sorted(filter(None, (node.address("InternalIP") for node in self._serving_nodes())))
 
     async def _keep_services(self, gateways: Outcome) -> None:
         nodes = {node.name: _proxy_addresses(node) for node in self._serving_nodes()}
@@ -416,14 +416,6 @@ def _proxy_nodes(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
 
 def _proxy_addresses(node: NodeDocument) -> tuple[str, ...]:
     """Return a node's internal address of each of the cluster's families."""
-    return _address(node, "InternalIP"), *(
-        _address(node, "InternalIP", family=family_of(cidr)) for cidr in node.pod_cidrs[1:]
+    return node.address("InternalIP"), *(
+        node.address("InternalIP", family=family_of(cidr)) for cidr in node.pod_cidrs[1:]
     )
-
-
-def _address(node: NodeDocument, *kinds: str, family: Family | None = None) -> str:
-    """Return a node's address, trying the address types in the given order."""
-    by_type: Mapping[str, Any] = {
-        entry.type: entry.address for entry in reversed(node.addresses) if family in (None, family_of(entry.address))
-    }
-    return next((by_type[kind] for kind in kinds if by_type.get(kind)), "")

@@ -157,7 +157,7 @@ class Coordinator:
 
     def _node_address(self, name: str) -> str:
         node = self._feeds.nodes.get("", name)
-        return next((entry.address for entry in node.addresses if entry.type == "InternalIP"), "") if node else ""
+        return node.address("InternalIP") if node else ""
 
     # --- settings that change while the cluster runs ---
 

@@ -20,7 +20,7 @@ from steersman.types.networking import NetworkPolicy, PodPeer
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from steersman_common import podencryption
 from steersman_common.containeroptions import HEALTHY
-from steersman_common.ipfamilies import pod_cidrs
+from steersman_common.ipfamilies import Family, family_of, pod_cidrs
 from steersman_common.labels import ZONE_LABEL
 from steersman_common.localvolumes import node_of
 from steersman_common.networkpolicies import NOBODY, ParsedNetworkPolicy, read
@@ -246,6 +246,15 @@ class NodeDocument(Document, frozen=True):
         Every node receives every other Node, and most of a full Node is its image list.
         """
         return self.short
+
+    def address(self, *kinds: str, family: Family | None = None) -> str:
+        """Return the node's address, trying the address types in the given order."""
+        by_type = {
+            entry.type: entry.address
+            for entry in reversed(self.addresses)
+            if family in (None, family_of(entry.address))
+        }
+        return next((by_type[kind] for kind in kinds if by_type.get(kind)), "")
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:

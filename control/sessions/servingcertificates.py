@@ -22,7 +22,7 @@ def serving_names(node: Node, peer: str, api_names: Collection[str]) -> list[str
     Raises:
         ApiError: the node may not have a certificate for its address.
     """
-    address = next((entry.address for entry in node.status.addresses if entry.type == "InternalIP"), "")
+    address = node.internal_ip
     if not address:
         raise ApiError("Forbidden", f'node "{node.name}" has not reported its address yet')
     if CONTROL_PLANE_LABEL in node.metadata.labels:
