@@ -37,11 +37,12 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document
 from steersman.version import VERSION
-from steersman_common import foreign, nodebalancer, trash
+from steersman_common import foreign, nodebalancer
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.foreign.values import local_path_class
 from steersman_common.ipfamilies import family_of
 from steersman_common.localvolumes import PROVISIONER
+from steersman_common.newdefaults import DEFAULTS
 
 log = logging.getLogger("control.bootstrap")
 
@@ -164,12 +165,13 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
     """Create the missing initial objects. Raises ApiError if the store is unavailable, and only logs conflicts.
 
     `balance_on_nodes` takes effect only in a new cluster, so that an upgrade exposes no Service that was pending.
-    The same goes for the volume trash and for k3s compatibility. `steer cluster defaults` lists such defaults.
+    The same goes for the other `DEFAULTS`.
     """
     client = client.acting_as(ACTOR)
     desired = objects(service_cidr, dns_ip)
-    settings = {trash.PERIOD: trash.DEFAULT_PERIOD, foreign.ENABLED: "true"}
-    settings |= {nodebalancer.ENABLED: "true"} if balance_on_nodes else {}
+    settings = {default.annotation: default.value for default in DEFAULTS.values()}
+    if not balance_on_nodes:
+        del settings[nodebalancer.ENABLED]
     desired[NAMESPACES.index("kube-system")]["metadata"]["annotations"] = settings | {CREATED_BY_VERSION: VERSION}
     # A cluster that already has a default class keeps it.
     needs_storage_default = not any(map(is_default, await client.list("storageclasses")))

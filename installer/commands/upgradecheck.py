@@ -24,8 +24,8 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Namespace
 from steersman.version import VERSION
-from steersman_cli.commands.admin.defaults import adoptable
 from steersman_cli.framework.output import print_json
+from steersman_common.newdefaults import adoptable
 from steersman_common.terminal import printable
 
 
@@ -70,6 +70,8 @@ class Checks:
             click.echo(
                 "\n".join(map(printable, report.lines())) or "The checks found nothing that the upgrade affects."
             )
+            for risk in report.stays_open:
+                click.echo(f"stays open: {risk.default}: {risk.message}.\n  Fix: {risk.fix}")
         if report.errors:
             raise click.ClickException(f"the upgrade would break applications: {', '.join(report.errors)}")
         if report.not_checked:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection
+from functools import partial
 from typing import Final
 
 from installer.upgradecheck.report import Finding, Report
@@ -11,11 +12,11 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, Service
 from steersman.types.storage import PersistentVolume, StorageClass
-from steersman_cli.commands.admin.defaults import DEFAULTS
 from steersman_common import foreign, nodebalancer, trash, versions
 from steersman_common.checks.findings import Status
 from steersman_common.foreign.values import TRAEFIK_CLASS
 from steersman_common.ipfamilies import IPV6
+from steersman_common.newdefaults import DEFAULTS, Default
 
 
 async def _k3s(client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
@@ -56,7 +57,12 @@ async def _ipv6(client: AsyncClient, _settings: Namespace) -> AsyncIterator[str]
             yield f"{label('node', node)} has the pod range {cidr}"
 
 
-# Each check's function and fix, by its name for --ignore-check.
+async def _reopened(default: Default, _client: AsyncClient, settings: Namespace) -> AsyncIterator[str]:
+    if default.risk and default.annotation in settings.metadata.annotations:
+        yield f"after the rollback, {default.risk}"
+
+
+# Each check's function and fix, by its name for --ignore-check. The loss of any other default is only a warning.
 CHECKS: Final = {
     foreign.DEFAULT_NAME: (_k3s, "replace these settings as docs/reference/k3s.md describes, or delete the objects"),
     "load-balancer-on-nodes": (_load_balancers, "use node ports, or give the members --load-balancer-addresses"),
@@ -76,13 +82,13 @@ async def examine(client: AsyncClient, names: list[str], ignored: Collection[str
     """Run the named checks. An unreadable cluster is no error, because the rollback may be what repairs it."""
     report = Report()
     for index, name in enumerate(names):
-        find, fix = CHECKS[name]
+        find, fix = CHECKS.get(name) or (partial(_reopened, DEFAULTS[name]), "it applies again after the next upgrade")
         try:
             objects = [item async for item in find(client, await client.get(Namespace, trash.SETTINGS_NAMESPACE))]
         except ApiError as error:
             report.not_checked[f"cannot read the cluster: {error}"] = names[index:]
             break
         if objects:
-            status = Status.WARNING if name in ignored else Status.ERROR
+            status = Status.WARNING if name in ignored or name not in CHECKS else Status.ERROR
             report.findings.append(Finding(name, status, f"This needs version {SINCE[name]}", objects, fix))
     return report

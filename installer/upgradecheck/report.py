@@ -21,7 +21,7 @@ from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError
 from steersman.types import KubeObject
 from steersman.version import VERSION
-from steersman_common import versions
+from steersman_common import newdefaults, versions
 from steersman_common.checks.findings import Status
 
 STARTED: Final = "steersman.io/upgrade-started"  # an annotation of kube-system: "VERSION TIME"
@@ -45,6 +45,7 @@ class Report(msgspec.Struct, rename="camel"):
     findings: list[Finding] = []
     not_checked: dict[str, list[str]] = {}
     in_progress: bool = False
+    stays_open: list[newdefaults.Risk] = []
 
     @property
     def errors(self) -> list[str]:
@@ -86,6 +87,9 @@ def judge(cluster: state.Cluster, ignored: Collection[str] = ()) -> Report:
             objects = [item.description for item in sorted(affected, key=lambda item: (not item.breaks, item))]
             status = Status.ERROR if is_error else Status.WARNING
             report.findings.append(Finding(check.name, status, check.change, objects, check.fix))
+    for namespace in cluster.views("namespaces", KubeObject):
+        if namespace.name == "kube-system":
+            report.stays_open = newdefaults.risks(namespace.metadata.annotations)
     return report
 
 

@@ -20,11 +20,12 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.kubeconfig import server_of
 from steersman.transport import GrpcTransport
-from steersman.types import Node
+from steersman.types import Namespace, Node
 from steersman.v1.cluster_pb2 import BackupScheduleRequest
 from steersman.version import VERSION
 from steersman_cli.doctor import endpoints, proxies
 from steersman_cli.doctor.endpoints import Endpoint
+from steersman_common import newdefaults
 from steersman_common.backups import schedule_problem
 from steersman_common.checks import certificates, health
 from steersman_common.checks.certificates import Certificate
@@ -97,6 +98,7 @@ async def check(
             _attempt("members", _members(client)),
             _attempt("nodes", _nodes(client)),
             _attempt("backups", _backup_schedule(client, clock)),
+            _attempt("defaults", _defaults(client)),
         )
     return findings + [finding for answer in answers for finding in answer]
 
@@ -172,6 +174,11 @@ async def _backup_schedule(client: AsyncClient, clock: Clock) -> list[Finding]:
     if not status.last_success:
         return [skipped("backups", "the first scheduled backup has not finished yet")]
     return [ok("backups", f"the last scheduled backup was verified at {status.last_success}")]
+
+
+async def _defaults(client: AsyncClient) -> list[Finding]:
+    settings = (await client.get(Namespace, "kube-system", timeout=LIST_TIMEOUT_S)).metadata.annotations
+    return [warning("defaults", risk.message, risk.fix) for risk in newdefaults.risks(settings)]
 
 
 async def _nodes(client: AsyncClient) -> list[Finding]:

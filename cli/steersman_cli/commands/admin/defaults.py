@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import click
 
@@ -11,11 +10,13 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Service
 from steersman.types.storage import PersistentVolume, StorageClass
+from steersman.version import VERSION
 from steersman_cli.framework.output import format_option, print_json, print_line
 from steersman_cli.framework.session import Session
 from steersman_common import foreign, nodebalancer, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
+from steersman_common.newdefaults import DEFAULTS, adoptable
 
 
 async def _forecast_trash(client: AsyncClient) -> list[str]:
@@ -72,55 +73,12 @@ async def _forecast_k3s(client: AsyncClient) -> list[str]:
     )
 
 
-class Default(NamedTuple):
-    """A default that is stored as an annotation on kube-system.
-
-    Clusters have the annotation if they record version `since` or newer as their creator. `forecast` lists the effects
-    that adopting the default would have on existing objects.
-    """
-
-    since: str
-    annotation: str
-    value: str
-    description: str
-    forecast: Callable[[AsyncClient], Awaitable[list[str]]]
-    objects: tuple[dict[str, Any], ...] = ()  # created with the annotation, unless they exist
-
-
-DEFAULTS: Final = {
-    foreign.DEFAULT_NAME: Default(
-        "0.4.0",
-        foreign.ENABLED,
-        "true",
-        "The classes and annotations of k3s, Traefik and MetalLB take effect, which can change a Service's address",
-        _forecast_k3s,
-        objects=(local_path_class(),),
-    ),
-    "load-balancer-on-nodes": Default(
-        "0.3.0",
-        nodebalancer.ENABLED,
-        "true",
-        "If the cluster has no address pool, LoadBalancer Services are served at the nodes' own addresses",
-        _forecast_load_balancers,
-    ),
-    "volume-trash": Default(
-        "0.4.0",
-        trash.PERIOD,
-        trash.DEFAULT_PERIOD,
-        f"The data of deleted volumes can be restored for {trash.DEFAULT_PERIOD}",
-        _forecast_trash,
-    ),
+# For each default, the function that lists its effects on existing objects.
+FORECASTS: Final = {
+    foreign.DEFAULT_NAME: _forecast_k3s,
+    "load-balancer-on-nodes": _forecast_load_balancers,
+    "volume-trash": _forecast_trash,
 }
-
-
-def adoptable(settings: Mapping[str, str]) -> list[str]:
-    """Return the defaults that are newer than a cluster and not set, given the annotations of kube-system."""
-    created_by = versions.parse(settings.get(CREATED_BY_VERSION, ""))
-    return [
-        name
-        for name, default in DEFAULTS.items()
-        if default.annotation not in settings and created_by < versions.parse(default.since)
-    ]
 
 
 async def review(client: AsyncClient, adopt: tuple[str, ...] = ()) -> dict[str, Any]:
@@ -136,16 +94,16 @@ async def review(client: AsyncClient, adopt: tuple[str, ...] = ()) -> dict[str, 
                 f"nothing was changed, because {name} has your own setting {current!r}. To remove it, run `steer annotate "
                 f"namespace {trash.SETTINGS_NAMESPACE} {default.annotation}-`"
             )
-        if name in adopt and oldest < since:
+        if name in adopt and oldest < min(since, versions.parse(VERSION)):  # `since` may be the next release
             raise click.ClickException(f"nothing was changed: upgrade all members and agents before you adopt {name}")
         if name in adopt or name in adoptable(settings):
-            forecast = await default.forecast(client)
+            forecast = await FORECASTS[name](client)
             rows.append(
                 {"name": name, "description": default.description, "forecast": forecast, "adopted": name in adopt}
             )
-    for document in (document for name in adopt for document in DEFAULTS[name].objects):
+    if foreign.DEFAULT_NAME in adopt:
         try:
-            await client.create(document)
+            await client.create(local_path_class())
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise

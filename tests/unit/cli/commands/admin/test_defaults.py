@@ -44,8 +44,8 @@ async def test_adopting_every_default_gives_the_settings_of_a_new_cluster():
     old, new = await cluster({}), await cluster(balance_on_nodes=True)
     spec = {"type": "LoadBalancer", "ports": [{"port": 5432}]}
     await old.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": spec})
-    forecasts = [row["forecast"] for row in (await review(old))["defaults"]]
-    assert forecasts == [[], ["service/db -n default can become reachable on the nodes at 5432/TCP"], []]
+    forecasts = [effect for row in (await review(old))["defaults"] for effect in row["forecast"]]
+    assert forecasts == ["service/db -n default can become reachable on the nodes at 5432/TCP"]
     assert await settings(old) == {}
     assert len(await old.list("storageclasses")) == 1
     await review(old, tuple(DEFAULTS))

@@ -1,0 +1,74 @@
+"""The defaults that only new clusters get, because they change what applications see. Pure.
+
+Each is an annotation of the namespace kube-system. A new cluster starts with them, and an older one gets them from
+`steer cluster defaults --adopt`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from steersman_common import foreign, nodebalancer, trash, versions
+from steersman_common.clusteridentity import CREATED_BY_VERSION
+
+
+class Default(NamedTuple):
+    """An annotation that clusters have if version `since` or a newer one created them.
+
+    `risk` says what stays open without it. `steer doctor` and `steer cluster upgrade --check` report that.
+    """
+
+    since: str
+    annotation: str
+    value: str
+    description: str
+    risk: str = ""
+
+
+DEFAULTS: Final = {
+    foreign.DEFAULT_NAME: Default(
+        "0.4.0",
+        foreign.ENABLED,
+        "true",
+        "The classes and annotations of k3s, Traefik and MetalLB take effect, which can change a Service's address",
+    ),
+    "load-balancer-on-nodes": Default(
+        "0.3.0",
+        nodebalancer.ENABLED,
+        "true",
+        "If the cluster has no address pool, LoadBalancer Services are served at the nodes' own addresses",
+    ),
+    "volume-trash": Default(
+        "0.4.0",
+        trash.PERIOD,
+        trash.DEFAULT_PERIOD,
+        f"The data of deleted volumes can be restored for {trash.DEFAULT_PERIOD}",
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Risk:
+    """What stays open in a cluster that lacks a default, and how to close it."""
+
+    default: str
+    message: str
+    fix: str
+
+
+def adoptable(settings: Mapping[str, str]) -> list[str]:
+    """Return the defaults that are newer than a cluster and not set, given the annotations of kube-system."""
+    created_by = versions.parse(settings.get(CREATED_BY_VERSION, ""))
+    return [
+        name
+        for name, default in DEFAULTS.items()
+        if default.annotation not in settings and created_by < versions.parse(default.since)
+    ]
+
+
+def risks(settings: Mapping[str, str]) -> list[Risk]:
+    """Return the risks of the defaults that a cluster has neither adopted nor replaced with a setting of its own."""
+    fix = "once all hosts are upgraded, review `steer cluster defaults`, and run `steer cluster defaults --adopt {}`"
+    return [Risk(name, DEFAULTS[name].risk, fix.format(name)) for name in adoptable(settings) if DEFAULTS[name].risk]
