@@ -51,6 +51,13 @@ class WorkQueue(Generic[Key]):
         self._sequence += 1
         heapq.heappush(self._heap, (due, self._sequence, key))
 
+    def end_delays(self) -> None:
+        """Make every delayed key ready. After a clock jump, the delays that were computed from the time are wrong."""
+        for key in self._later:
+            self.add(key, self._causes.pop(key, 0))
+        self._later.clear()
+        self._heap.clear()
+
     def retry(self, key: Key, cause: int = 0) -> float:
         """Enqueue `key` after its back-off, and return the delay in seconds."""
         failures = self._failures.get(key, 0)

@@ -12,7 +12,6 @@ affected keys are retried. It never stops the controller.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Mapping, Sequence
@@ -33,6 +32,7 @@ from steersman._reconciliation.intents import (
     Write,
 )
 from steersman._reconciliation.queue import WorkQueue
+from steersman._wallclock import Alarm
 from steersman.cache import Cache
 from steersman.client import AsyncClient, WriteResult, encode
 from steersman.clock import Clock
@@ -100,14 +100,18 @@ class Runtime(ABC, Generic[Key]):
 
     async def run(self) -> None:
         """Run rounds until cancelled."""
+        alarm = Alarm(self._clock)
         while True:
+            if alarm.has_jumped():
+                self.queue.end_delays()
             if await self.round():
                 await asyncio.sleep(0)
                 continue
             self._wake.clear()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self.queue.next_delay()):
-                    await self._wake.wait()
+            if (delay := self.queue.next_delay()) is None:
+                await self._wake.wait()
+            elif await alarm.wait(delay, self._wake.wait):
+                self.queue.end_delays()
 
     async def round(self) -> bool:
         """Reconcile the keys that are due. Return whether there were any."""
