@@ -1,0 +1,28 @@
+"""The last step of every command that puts data into a claim: check that the claim has that data."""
+
+from __future__ import annotations
+
+from steersman.client import AsyncClient
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, Document, VolumeError, get_or_none, until
+from steersman_common import volumedata
+
+
+async def claim_and_volume(client: AsyncClient, namespace: str, name: str) -> tuple[Document | None, Document | None]:
+    """Read a claim and the PersistentVolume that it names. Raises ApiError."""
+    claim = await get_or_none(client, CLAIMS, name, namespace)
+    volume_name = claim["spec"].get("volumeName") if claim else ""
+    return claim, await get_or_none(client, VOLUMES, volume_name) if volume_name else None
+
+
+async def verify(client: AsyncClient, namespace: str, name: str, data_id: str) -> None:
+    """Wait until a claim is bound to the data with this ID. Raises ApiError, VolumeError."""
+
+    async def has_data() -> bool:
+        claim, volume = await claim_and_volume(client, namespace, name)
+        problem = volumedata.problem(claim, volume, data_id)
+        is_deleted = claim is None or claim["metadata"].get("deletionTimestamp")
+        if is_deleted or (volume is not None and volumedata.data_id(volume) != data_id):  # waiting cannot help
+            raise VolumeError(f"{namespace}/{name}: {problem}; see `steer volume list`")
+        return not problem
+
+    await until(has_data, f"the claim {namespace}/{name} does not have its data")

@@ -1,0 +1,90 @@
+"""The identity and the state of a volume's data. Code that must know which data a claim has asks this module.
+
+Names do not identify data: a reinstalled application has the old claim name and new data, and a restored claim has a
+new volume name and the old data. The **data ID** does. It stays the same while pods write to the data, and when the
+data is moved, trashed, adopted, backed up or restored. A volume that starts empty has a new ID.
+
+The ID is the name of the volume's directory, unless the annotation `DATA_ID` gives another. So the volumes, trash and
+backups of earlier versions have an ID without being rewritten. The state is derived too, so it cannot be outdated.
+
+The functions take objects as the API serves them, from a cluster or from a backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from pathlib import PurePosixPath
+from typing import Any, Final
+
+from steersman_common import localvolumes as local
+
+Document = Mapping[str, Any]
+
+DATA_ID: Final = "steersman.io/data-id"  # annotation of a PersistentVolume; set it only once the data is in place
+RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
+
+
+class State(StrEnum):
+    """The state of the data of a claim or a volume. `steersman_common.trash` has the states of deleted volumes."""
+
+    EMPTY = "Empty"  # no node has reported any data; a pod may have written the first bytes a moment ago
+    FILLING = "Filling"  # the claim waits for data that exists elsewhere, and no pod can use it yet
+    LIVE = "Live"
+    RELEASED = "Released"  # the data exists, and has no claim
+    LOST = "Lost"  # the data existed, and is not where it should be
+
+
+def data_id(volume: Document) -> str:
+    """Return the ID of the data of a PersistentVolume, or of a TrashedVolume's `spec.volume`."""
+    annotations, source = _annotations(volume), volume["spec"].get("local") or volume["spec"].get("hostPath")
+    default = PurePosixPath(source["path"]).name if source and is_provisioned(volume) else volume["metadata"]["name"]
+    return annotations.get(DATA_ID) or default
+
+
+def is_provisioned(volume: Document) -> bool:
+    """Whether the cluster's own provisioner made a PersistentVolume."""
+    return _annotations(volume).get(local.PROVISIONED_BY) == local.PROVISIONER
+
+
+def belongs_to(volume: Document, claim: Document) -> bool:
+    """Whether a volume is bound to this claim, and not to another claim of the same name."""
+    return bool((volume["spec"].get("claimRef") or {}).get("uid") == claim["metadata"]["uid"])
+
+
+def volume_state(volume: Document) -> State:
+    """Return the state of a PersistentVolume's data, as its node last reported it."""
+    annotations = _annotations(volume)
+    if annotations.get(local.PROBLEM) == local.DATA_MISSING:
+        return State.LOST
+    if is_provisioned(volume) and (local.LAYOUT not in annotations or local.LOSS_ACCEPTED in annotations):
+        return State.EMPTY
+    return State.RELEASED if volume.get("status", {}).get("phase") in ("Released", "Failed") else State.LIVE
+
+
+def claim_state(claim: Document, volume: Document | None) -> State:
+    """Return the state of a claim's data. `volume` is the PersistentVolume that the claim names, if it exists."""
+    status = claim.get("status", {})
+    if volume is not None and belongs_to(volume, claim):
+        # Only the claim shows that the volume's node has left the cluster.
+        is_missing = any(condition["type"] == local.DATA_MISSING for condition in status.get("conditions", ()))
+        return State.LOST if is_missing else volume_state(volume)
+    if status.get("phase") in ("Bound", "Lost"):
+        return State.LOST
+    return State.FILLING if claim["spec"].get("volumeName") or claim["spec"].get("dataSource") else State.EMPTY
+
+
+def problem(claim: Document | None, volume: Document | None, expected_id: str) -> str:
+    """Return why a claim does not have the data with this ID, or "". A command checks this before it reports success."""
+    if claim is None or claim["metadata"].get("deletionTimestamp"):
+        return "the claim was deleted"
+    state = claim_state(claim, volume)
+    if state == State.LOST:
+        return "the claim's data is missing"
+    if volume is None or claim.get("status", {}).get("phase") != "Bound":
+        return "the claim is not bound"
+    return "" if data_id(volume) == expected_id else "the claim has other data"
+
+
+def _annotations(document: Document) -> Mapping[str, str]:
+    return document["metadata"].get("annotations") or {}
