@@ -443,6 +443,7 @@ class Runtime(Protocol):
     ) -> Image:
         """Fetch and unpack an image. Concurrent callers with the same reference share one pull.
 
+        The pull ends when its last caller is cancelled, and a later pull resumes its downloads.
         Each credential is tried in turn, and then anonymous access.
 
         With `cluster_only`, no registry but the cluster's own is asked. `auths` must include the logins of `user`.

@@ -144,6 +144,7 @@ class Images:
         self._replaced: deque[Image] = deque(maxlen=REPLACED_IMAGES)
         self._origins: dict[str, Origin] = {}
         self._pulling: dict[_Request, asyncio.Task[Image]] = {}
+        self._callers: dict[asyncio.Task[Image], int] = {}  # how many wait for each unfinished pull
         self._slots = asyncio.Semaphore(PULLS_AT_ONCE)
         self._pauses: Pauses = {}
         self._unreachable: dict[str, tuple[float, RegistryError]] = {}  # by registry: until when, and why
@@ -269,16 +270,25 @@ class Images:
             task = asyncio.create_task(self._pull(request), name=f"pull {request.reference}")
             self._pulling[request] = task
             task.add_done_callback(lambda done: self._pull_ended(request, done))
-        return await asyncio.shield(task)
+        self._callers[task] = self._callers.get(task, 0) + 1
+        try:
+            return await asyncio.shield(task)
+        finally:
+            if not task.done():
+                self._callers[task] -= 1
+                if not self._callers[task]:
+                    del self._pulling[request]  # a new caller must not join a pull that is being cancelled
+                    task.cancel()
 
     def _pull_ended(self, request: _Request, task: asyncio.Task[Image]) -> None:
-        self._pulling.pop(request, None)
+        if self._callers.pop(task):
+            del self._pulling[request]
         if not task.cancelled():
             task.exception()  # mark it as retrieved, in case every caller was cancelled
 
     async def close(self) -> None:
         """Cancel the pulls in progress."""
-        tasks = list(self._pulling.values())
+        tasks = list(self._callers)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)

@@ -12,10 +12,12 @@ from lab import images
 from node.host.mounts import unmount
 from node.runtime.images import rebase, unpack
 from node.runtime.images.imagecache import ImageCache
+from node.runtime.images.pull import PULLS_AT_ONCE
 from node.runtime.interface import ERR_IMAGE_PULL, INVALID_IMAGE_NAME, RegistryAuth, RuntimeFailure
+from steersman_common.cancellation import cancel_and_wait
 from steersman_common.images import client
 from tests.integration.registries import MockRegistry, index_of, noisy_image
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 
 async def test_an_image_is_pulled_once_for_all_who_ask(bench, registry, containerd):
@@ -133,6 +135,30 @@ async def test_the_next_pull_continues_the_download_of_one_that_failed(bench, mo
     mock.cut_after, mock.habit = None, lambda _exchange: False
     assert (await bench.runtime.pull(name)).digest == built.digest
     assert [request.offset for request in mock.asked("GET", "blobs")] == [100_000]
+
+
+async def test_a_pull_ends_with_its_last_caller_and_frees_its_slot(bench, mock):
+    slow = [noisy_image(f"slow-{number}") for number in range(PULLS_AT_ONCE)]
+    names = [mock.add(built.digest[-12:], built) for built in slow]
+    held, release = set(), threading.Event()
+
+    def hold(exchange):
+        if exchange.target in (built.layers[0].digest for built in slow):
+            held.add(exchange.target)
+            release.wait()
+        return False
+
+    mock.habit = hold
+    staying, *leaving = (asyncio.create_task(bench.runtime.pull(name)) for name in (names[0], *names))
+    try:
+        await until(lambda: len(held) == PULLS_AT_ONCE)
+        for caller in leaving:
+            await cancel_and_wait(caller)
+        returning = asyncio.create_task(bench.runtime.pull(names[-1]))
+        await asyncio.wait_for(bench.runtime.pull(mock.add("small", noisy_image("small"))), PATIENCE_S)
+    finally:
+        release.set()
+    assert [(await staying).digest, (await returning).digest] == [slow[0].digest, slow[-1].digest]
 
 
 async def test_a_wrong_digest_is_refused_and_does_not_spoil_the_next_pull(bench, mock):
