@@ -55,6 +55,7 @@ class Reporter:
         self._has_changes = asyncio.Event()
         self._acknowledged: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
         self._in_flight: node_pb2.StatusReport | None = None
+        self._unacknowledged: dict[str, tuple[bytes, bool]] = {}  # the pods of that report that still exist
         self._is_store_full = False
         self._can_send = asyncio.Event()
         self._can_send.set()
@@ -102,6 +103,7 @@ class Reporter:
         """Drop the state of a pod that is gone from the node and the API."""
         self._dirty.pop(uid, None)
         self._acknowledged.pop(uid, None)
+        self._unacknowledged.pop(uid, None)
 
     def is_idle(self) -> bool:
         """Whether no status waits to be sent or acknowledged."""
@@ -139,7 +141,7 @@ class Reporter:
         if self._is_store_full:
             self._requeue(report)
             return
-        self._acknowledged.update({pod.uid: (pod.status_json, pod.terminated) for pod in report.pods})
+        self._acknowledged.update(self._unacknowledged)
         if report.node_status_json:
             self.on_node_acknowledged(report.node_status_json)
 
@@ -170,6 +172,7 @@ class Reporter:
                 continue
             self._can_send.clear()
             self._in_flight = report
+            self._unacknowledged = {pod.uid: (pod.status_json, pod.terminated) for pod in report.pods}
             self._send(node_pb2.AgentMessage(status=report))  # without a session, `begin` queues it again
 
     async def _gather(self) -> None:

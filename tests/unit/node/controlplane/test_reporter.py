@@ -81,6 +81,14 @@ async def test_one_report_is_under_way_at_a_time_and_the_next_holds_the_newest(d
     assert [p.status_json for p in desk.link.sent[1].pods] == [b"3"]
 
 
+async def test_a_pod_that_is_deleted_before_its_last_report_is_acknowledged_is_forgotten(desk: Desk) -> None:
+    desk.set("deleted-pod", b"1")
+    await desk.time.advance(0.02)
+    desk.reporter.forget("deleted-pod")
+    desk.ack()
+    assert "deleted-pod" not in repr(vars(desk.reporter))
+
+
 async def test_what_was_acknowledged_is_not_sent_again_until_a_new_session(desk: Desk) -> None:
     desk.set("p", b"1")
     await desk.time.advance(0.02)
