@@ -20,6 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from net.view import OpenPort
+from node.envoy import statistics
 from node.envoy.owners import WarnOwner, ignore_warning, references
 from node.envoy.process import EnvoyProcess
 from node.envoy.program import bundled_envoy
@@ -105,9 +106,9 @@ class EnvoyManager:
         self._outdated.set()
 
     async def metrics(self) -> bytes:
-        """Return Envoy's Prometheus metrics, without unused series."""
+        """Return Envoy's Prometheus metrics, or nothing while it does not run."""
         try:
-            return await self.process.ask("/stats/prometheus?usedonly") if self.process.pid else b""
+            return await statistics.read(self.process) if self.process.pid else b""
         except OSError:
             return b""
 

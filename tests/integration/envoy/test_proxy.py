@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import json
+import re
 import socket
 import ssl
 from base64 import b64encode
@@ -68,6 +69,29 @@ async def test_requests_arrive_as_their_ingress_says(node: Node, session: aiohtt
     metrics = (await node.proxy.process.ask("/stats/prometheus?usedonly")).decode()
     assert 'envoy_vhost_route_upstream_rq{envoy_response_code="200",envoy_virtual_host="rewritten_example",' in metrics
     assert not node.events
+
+
+async def test_the_series_of_a_deleted_ingress_disappear(node: Node, session: aiohttp.ClientSession) -> None:
+    node.service("web", await node.backend(echo))
+    staying = ingress(rule("/"), "staying")
+    node.serve(staying, ingress(rule("/preview"), "preview"), ingress(rule("/", host="preview.example"), "other"))
+    await node.until(session, lambda status, _: status == 200)
+    for host, path in (("any.example", "/preview"), ("preview.example", "/")):
+        async with session.get(node.url(path), headers={"host": host}) as answer:
+            assert answer.status == 200
+
+    async def counted() -> set[bytes]:
+        lines = re.findall(rb"envoy_vhost_route_upstream_rq\{.*", await node.proxy.metrics())
+        return {name for name in (b"staying", b"/preview", b"other") for line in lines if name in line}
+
+    assert await counted() == {b"staying", b"/preview", b"other"}
+    node.serve(staying)
+
+    async def is_gone() -> bool:
+        return b"preview" not in await node.proxy.metrics()
+
+    await until(is_gone)
+    assert await counted() == {b"staying"}
 
 
 async def test_each_client_has_so_many_requests_under_way(node: Node, session: aiohttp.ClientSession) -> None:
