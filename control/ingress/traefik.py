@@ -24,7 +24,7 @@ from steersman.types import KubeObject, Service
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import BackendTLS, Port, Route
 from steersman_common import foreign
-from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points, traefik_options
+from steersman_common.foreign.values import TRAEFIK_CLASS, entry_points, is_tls_port, traefik_options
 
 TLS_PORT: Final = 443
 
@@ -119,4 +119,4 @@ def restriction(service: Service) -> foreign.Finding | None:
 
 def _is_https(service: Service, name: str) -> bool:
     ports = (port for port in service.spec.ports if name in (port.name, str(port.port)))
-    return name == str(TLS_PORT) or any(port.port == TLS_PORT or port.name.startswith("https") for port in ports)
+    return name == str(TLS_PORT) or any(is_tls_port(port.port, port.name) for port in ports)

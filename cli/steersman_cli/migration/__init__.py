@@ -7,6 +7,7 @@ selection.py    decides which objects move
 storage.py      decides what happens to each claim
 workloads.py    finds the workloads that cannot be stopped in the source, or must not start in the target
 network.py      reports the settings for the source's ingress controller and load balancer
+k3s.py          reports the defaults of k3s that differ here
 planner.py      combines these, and compares the result with this cluster
 rehearsal.py    tries the plan in a simulation, and chooses the volumes' nodes
 stopping.py     stops the source's workloads, and starts them again

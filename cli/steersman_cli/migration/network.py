@@ -26,24 +26,24 @@ GLOBAL_MIDDLEWARE: Final = re.compile(r"(?i)--entrypoints\.[^=]*\.middlewares=.+
 SYSTEM_SETTINGS: Final = ("IPAddressPool", "HelmChartConfig", "TLSStore", "TLSOption")
 
 
-def _class_of(ingress: Document) -> str:
+def class_of(ingress: Document) -> str:
     return str(
         ingress["spec"].get("ingressClassName") or annotations_of(ingress).get("kubernetes.io/ingress.class", "")
     )
 
 
-def _controller_here(plan: Plan, ingress: Document) -> str:
+def controller_here(plan: Plan, ingress: Document) -> str:
     """Return the controller that will serve an Ingress in the target cluster, or "" if there is none."""
     classes = {
         name(c): c["spec"]["controller"] for c in (*plan.of_kind("IngressClass"), *plan.target.of_kind("IngressClass"))
     }
-    is_adopted = _class_of(ingress) in ("", "nginx", TRAEFIK_CLASS)
-    return str(classes.get(_class_of(ingress), BUILT_IN if is_adopted else ""))
+    is_adopted = class_of(ingress) in ("", "nginx", TRAEFIK_CLASS)
+    return str(classes.get(class_of(ingress), BUILT_IN if is_adopted else ""))
 
 
 def plan_network(plan: Plan) -> None:
     for ingress in plan.of_kind("Ingress"):
-        if not _controller_here(plan, ingress):
+        if not controller_here(plan, ingress):
             _replace_class(plan, ingress)
     installed = foreign.installed([*plan.target.objects, *plan.objects.values()])
     enabled = foreign.is_enabled(annotations_of(plan.target.find("Namespace", "kube-system")))
@@ -69,14 +69,14 @@ def plan_network(plan: Plan) -> None:
 
 def _replace_class(plan: Plan, ingress: Document) -> None:
     """Let the built-in proxy serve a class of ingress-nginx or Traefik with an unusual name, such as MicroK8s's."""
-    ingress_class = copy.deepcopy(plan.source.find("IngressClass", _class_of(ingress)))
+    ingress_class = copy.deepcopy(plan.source.find("IngressClass", class_of(ingress)))
     if not ingress_class or ingress_class["spec"]["controller"] not in REPLACED or plan.options.excludes(ingress_class):
-        plan.note(Level.PROBLEM, ingress, f"no controller here serves the class {_class_of(ingress)}")
+        plan.note(Level.PROBLEM, ingress, f"no controller here serves the class {class_of(ingress)}")
         return
     ingress_class["metadata"] = {"name": name(ingress_class), "uid": uid(ingress_class)}
     plan.objects[uid(ingress_class)] = ingress_class | {"spec": {"controller": BUILT_IN}}
     plan.note(Level.TRANSLATED, ingress_class, "is served by the built-in proxy")
-    if len(set(map(_class_of, plan.source.of_kind("Ingress")))) > 1:
+    if len(set(map(class_of, plan.source.of_kind("Ingress")))) > 1:
         plan.note(
             Level.PROBLEM,
             ingress_class,
@@ -93,7 +93,7 @@ def _check_global_middlewares(plan: Plan) -> None:
         arguments = [argument for container in containers_of(proxy) for argument in container.get("args", ())]
         for flag in filter(GLOBAL_MIDDLEWARE.fullmatch, arguments):
             for ingress in plan.of_kind("Ingress"):
-                if _controller_here(plan, ingress) == BUILT_IN:
+                if controller_here(plan, ingress) == BUILT_IN:
                     plan.drop(
                         Level.PROBLEM,
                         ingress,
@@ -105,7 +105,7 @@ def _check_global_middlewares(plan: Plan) -> None:
 def check_ingresses(plan: Plan, rules: Any) -> None:
     """Add the findings of `steer ingress check`. `rules` is the control plane's module that computes them."""
     served = {
-        key(ingress): ingress for ingress in plan.of_kind("Ingress") if _controller_here(plan, ingress) == BUILT_IN
+        key(ingress): ingress for ingress in plan.of_kind("Ingress") if controller_here(plan, ingress) == BUILT_IN
     }
     config_maps = {key(config_map): config_map for config_map in plan.source.of_kind("ConfigMap")}
     settings = next((config_map for config_map in config_maps.values() if name(config_map) in NGINX_CONFIGS), None)

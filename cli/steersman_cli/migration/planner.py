@@ -8,7 +8,7 @@ from typing import Final
 from steersman.client import AsyncClient
 from steersman_cli.backup import helm
 from steersman_cli.backup.writer import ObjectWriter, is_blank_default_account
-from steersman_cli.migration import network, selection, stopping, storage, workloads
+from steersman_cli.migration import k3s, network, selection, stopping, storage, workloads
 from steersman_cli.migration.inventory import (
     CLAIM,
     Document,
@@ -83,6 +83,7 @@ def draft(options: Options, current: Inventory, target: Inventory, served: set[t
     storage.plan_storage(plan)
     workloads.plan_stop(plan)
     network.plan_network(plan)
+    k3s.check_defaults(plan)
     for document in plan.objects.values():
         _translate(plan, document)
     for workload in workloads.stoppable(plan, plan.completed):

@@ -72,3 +72,8 @@ def sharing_key(annotations: Mapping[str, str]) -> str:
 def local_path_class() -> dict[str, Any]:
     """Return k3s's StorageClass. Sizes are not enforced, because data from k3s often exceeds the size of its claim."""
     return shared_class() | {"metadata": {"name": LOCAL_PATH_CLASS}, "parameters": {"size": WATCHED}}
+
+
+def is_tls_port(number: int, name: str) -> bool:
+    """Whether Traefik connects to a Service's port with TLS, if no annotation says otherwise."""
+    return number == 443 or name.startswith("https")

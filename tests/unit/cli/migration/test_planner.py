@@ -118,6 +118,39 @@ def test_the_plan_reports(documents: list[Document], level: Level, text: str) ->
     assert [finding.level for finding in plan_for(*documents).findings if text in finding.message][:1] == [level]
 
 
+def written(field: str) -> Document:
+    return {"metadata": {"managedFields": [{"manager": "helm", "fieldsV1": {"f:spec": {f"f:{field}": {}}}}]}}
+
+
+def to_port(**port: Any) -> list[Document]:
+    ports = [{"name": "http", "port": 80}, {"name": "https-admin", "port": 8443}, {"name": "tls", "port": 443}]
+    backend = {"spec": {"defaultBackend": {"service": {"name": "web", "port": port}}}}
+    return [make("shop/Service/web", spec={"ports": ports}), merge_patch(INGRESS, backend)]
+
+
+@pytest.mark.parametrize(
+    ("text", "affected", "unaffected"),
+    [
+        ("enforces their size", bound(), bound(claim=written("storageClassName"))),
+        ("If it is created again", [INGRESS], [merge_patch(INGRESS, written("ingressClassName"))]),
+        ("redirect to HTTPS", [INGRESS | {"spec": {}}], [INGRESS | {"spec": {"ingressClassName": "nginx"}}]),
+        ("does not verify", to_port(number=8443), to_port(number=80)),
+        ("does not verify", to_port(name="tls"), to_port(name="http")),
+    ],
+)
+def test_the_plan_names_the_defaults_of_k3s_that_an_object_relies_on(text, affected, unaffected) -> None:
+    def default(path: str, **fields: Any) -> Document:
+        annotation = f"{path.split('/', maxsplit=1)[0].lower()}.kubernetes.io/is-default-class"
+        return make(path, metadata={"annotations": {annotation: "true"}}, **fields)
+
+    k3s = (
+        default("StorageClass/fast", provisioner="rancher.io/local-path"),
+        default("IngressClass/traefik", spec={"controller": "traefik.io/ingress-controller"}),
+    )
+    for documents, levels in ((affected, [Level.WARNING]), (unaffected, [])):
+        assert [finding.level for finding in plan_for(*k3s, *documents).findings if text in finding.message] == levels
+
+
 def test_a_cluster_is_not_migrated_into_itself() -> None:
     with pytest.raises(MigrationError, match="the same cluster"):
         planner.draft(Options(), TARGET, TARGET, set())
