@@ -17,6 +17,7 @@ from steersman_common.destinations import special_purpose
 from steersman_common.ipfamilies import IPV6, canonical
 from steersman_common.names import label_value, qualified_name
 from steersman_common.nodelabels import may_label
+from steersman_common.shell import shell_command
 
 TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
@@ -43,7 +44,7 @@ def parse_labels(lists: Iterable[str]) -> dict[str, str]:
         if not may_label(key):
             raise click.BadParameter(
                 f"a node may not give itself the label {key}, because only administrators may set it. After the node "
-                f"has joined, run `steer label node NAME {item}`"
+                f"has joined, run `{shell_command('steer label node NAME {}', item)}`"
             )
         labels[key] = value
     return labels

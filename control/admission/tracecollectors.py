@@ -5,6 +5,7 @@ from __future__ import annotations
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
 from steersman_common import tracing
+from steersman_common.shell import shell_command
 
 
 def validate(request: Request, view: View) -> ApiError | None:
@@ -17,6 +18,6 @@ def validate(request: Request, view: View) -> ApiError | None:
         request.warnings.append(
             f"label {tracing.LABEL}: this Service receives only the traces of mesh requests to namespace "
             f"{request.namespace}, and only if the cluster has no collector for all namespaces. To collect all traces, "
-            f"ask an administrator to run: steer label namespace {request.namespace} {tracing.LABEL}=true"
+            f"ask an administrator to run: {shell_command('steer label namespace {} {}=true', request.namespace, tracing.LABEL)}"
         )
     return None

@@ -71,6 +71,11 @@ def forecast(before: State, after: State, kinds: Registry, may: IsAllowed) -> si
         for document, group in ((old_document, removed), (new_document, created)):
             if document is not None:
                 group.append((thing(resource, document, owners), document))
+    for entry, document in removed:
+        if entry.node and (
+            names := [volume["name"] for volume in document["spec"].get("volumes", ()) if "emptyDir" in volume]
+        ):
+            entry.reason = f"the files in emptyDir {', '.join(names)} are lost"
     _match(result, removed, created)
     result.refused.extend(_new_refusals(before, differing, respecified, kinds, may))
     _add_damage(result, before, after, differing, kinds, may)

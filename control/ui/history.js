@@ -103,7 +103,7 @@ export function History({ object, hidden }) {
   </ol>
   ${
     response.more
-      ? html`<${Note}>To see older changes, run: steer history ${kind.toLowerCase()}/${metadata.name}<//>`
+      ? html`<${Note}>To see older changes, run: steer history ${kind.toLowerCase()}/${/^[\w.:-]+$/.test(metadata.name) ? metadata.name : 'NAME'}<//>`
       : html`<${Note}>The history begins at ${fullTime(response.oldestTime)}.<//>`
   }</div>`
 }

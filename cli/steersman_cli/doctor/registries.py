@@ -13,6 +13,7 @@ from steersman_common.images.errors import Cause, RegistryError
 from steersman_common.images.hosts import DEFAULT_DIRECTORIES, Hosts
 from steersman_common.images.reference import Reference
 from steersman_common.images.remote import RemoteImage
+from steersman_common.shell import shell_command
 
 CHECK: Final = "registry"
 
@@ -39,14 +40,16 @@ def fix(problem: RegistryError, registry: str) -> str:
         case Cause.PROXY:
             return f'correct HTTPS_PROXY, or bypass the proxy: export NO_PROXY="$NO_PROXY,{registry}"'
         case Cause.UNKNOWN_CA:
-            return f"sudo install -D -m 644 YOUR_CA.crt {directory}/ca.crt"
+            return shell_command("sudo install -D -m 644 YOUR_CA.crt {}/ca.crt", directory)
         case Cause.PLAIN_HTTP:
-            return f"""echo 'server = "http://{registry}"' | sudo install -D -m 644 /dev/stdin {directory}/hosts.toml"""
+            return shell_command(
+                "echo {} | sudo install -D -m 644 /dev/stdin {}/hosts.toml", f'server = "http://{registry}"', directory
+            )
         case Cause.TLS:
             return "check this machine's clock, and the registry's certificate"
         case Cause.RATE_LIMIT:
-            return f"docker login {registry}  # accounts have a higher limit"
+            return shell_command("docker login {}", registry) + "  # accounts have a higher limit"
         case _ if problem.denied:
-            return f"check the image's name and tag; if it is private: docker login {registry}"
+            return f"check the image's name and tag; if it is private: {shell_command('docker login {}', registry)}"
         case _:
             return "try again later; if the message names a file, correct it"

@@ -19,6 +19,7 @@ from steersman_common.images.platforms import Platform, select
 from steersman_common.images.reference import Reference
 from steersman_common.images.remote import RemoteImage
 from steersman_common.images.transport import CHUNK_BYTES
+from steersman_common.shell import shell_command
 
 Progress = Callable[[str], None]
 
@@ -142,13 +143,15 @@ def _as_copy_error(verb: str, name: Reference) -> Iterator[None]:
 def _advice(error: RegistryError, name: Reference) -> str:
     directory = f"~/.docker/certs.d/{name.domain}"
     if error.status in (401, 403):
-        return f"\nCheck the name, and log in with `docker login {name.domain}` or `podman login {name.domain}`."
+        docker, podman = (shell_command("{} login {}", tool, name.domain) for tool in ("docker", "podman"))
+        return f"\nCheck the name, and log in with `{docker}` or `{podman}`."
     return {
         Cause.DNS: "\nCheck the name and this machine's network. Without internet access, use `steer image load FILE`.",
         Cause.UNREACHABLE: "\nCheck the name and this machine's network, and set HTTPS_PROXY if it needs a proxy.",
         Cause.PROXY: "\nCheck HTTPS_PROXY and NO_PROXY.",
         Cause.UNKNOWN_CA: f"\nPut the registry's CA certificate into {directory}/ca.crt.",
         Cause.PLAIN_HTTP: f'\nTo allow plain HTTP, write server = "http://{name.domain}" into {directory}/hosts.toml.',
-        Cause.RATE_LIMIT: f"\nTry again later, or log in for a higher limit: `docker login {name.domain}`.",
+        Cause.RATE_LIMIT: f"\nTry again later, or log in for a higher limit: "
+        f"`{shell_command('docker login {}', name.domain)}`.",
         Cause.PLATFORM: "\nChoose one of these with --platform.",
     }.get(error.cause, "")

@@ -11,6 +11,7 @@ from pathlib import Path
 from steersman import config as configuration
 from steersman.config import ConfigError
 from steersman_cli.machine.invoker import Invoker
+from steersman_common.shell import shell_command
 
 
 def steer_files(invoker: Invoker) -> list[Path]:
@@ -45,5 +46,5 @@ def opened(path: Path, invoker: Invoker) -> Iterator[None]:
             problem = f"cannot write {path}: {error.strerror}" if isinstance(error, OSError) else str(error)
             # Usually, an earlier sudo command has left a file that belongs to root.
             if invoker.used_sudo and os.strerror(errno.EACCES) in problem:
-                problem += f"; run `sudo chown -R {invoker.name} {path.parent}`, then repeat this command"
+                problem += f"; run `{shell_command('sudo chown -R {} {}', invoker.name, path.parent)}`, then repeat this command"
             raise ConfigError(problem) from None

@@ -9,6 +9,7 @@ from steersman.types import Node
 from steersman.v1 import cluster_pb2
 from steersman_common import podencryption
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, error, ok, warning
+from steersman_common.shell import shell_command
 
 # Conditions that are bad when True: MemoryPressure, PodNetworkProblem, NetworkUnavailable and their like.
 PROBLEM_SUFFIXES: Final = ("Pressure", "Problem", "Unavailable")
@@ -40,11 +41,11 @@ def judge_nodes(nodes: Sequence[Node]) -> list[Finding]:
         for problem in _problems(node):
             affected.setdefault(problem, []).append(node.name)
     findings = [
-        error(check, f"{_format_names(names)}: {problem}", fix or f"steer why node/{names[0]}")
+        error(check, f"{_format_names(names)}: {problem}", fix or shell_command("steer why node/{}", names[0]))
         for (problem, fix), names in affected.items()
     ]
     if all(node.spec.unschedulable for node in nodes):
-        findings.append(warning(check, "every node is cordoned", f"steer uncordon {nodes[0].name}"))
+        findings.append(warning(check, "every node is cordoned", shell_command("steer uncordon {}", nodes[0].name)))
     return findings or [ok(check, f"{len(nodes)} Ready, and no condition reports a problem")]
 
 
@@ -66,7 +67,7 @@ def judge_encryption(nodes: Sequence[Node]) -> list[Finding]:
         warning(
             check,
             f"{_format_names(names)}: the WireGuard keys are not rotated: {cause}",
-            f"steer describe node {names[0]}",
+            shell_command("steer describe node {}", names[0]),
         )
         for cause, names in blocked.items()
     ]

@@ -25,6 +25,7 @@ from steersman_common.foreign.table import GROUPS, MENTIONS, NGINX, USE_CLASS, U
 from steersman_common.foreign.values import LOCAL_PATH_CLASS
 from steersman_common.ipfamilies import canonical
 from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER
+from steersman_common.shell import shell_command
 
 Manifest = Mapping[str, Any]
 
@@ -230,7 +231,7 @@ def _pod(pod: Manifest) -> Iterator[Finding]:
     yield from _mentions(select(pod, "spec.dnsConfig.nameservers"))
     terms = select(pod, "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms")
     for label in filter(K3S_NODE_LABEL.fullmatch, _selected_labels([*select(pod, "spec"), *terms], "nodeSelector")):
-        remedy = f"if no node has it, run `steer label node NAME {label} --overwrite`"
+        remedy = f"if no node has it, run `{shell_command('steer label node NAME {} --overwrite', label)}`"
         yield Finding(K3S, DIFFERENT, label, f"k3s sets the node label {label}, but Steersman does not", remedy)
 
 

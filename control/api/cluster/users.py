@@ -16,6 +16,7 @@ from control.store.interface import StoreError
 from steersman.clock import rfc3339
 from steersman.errors import bad_request
 from steersman.v1 import cluster_pb2 as pb
+from steersman_common.shell import shell_command
 
 MAX_NAME = 253  # the maximum length of a user name. Names in certificates are shorter, but names in tokens need not be
 
@@ -120,7 +121,7 @@ def _check_name(name: str) -> None:
         )
     if name.startswith(NODE_PREFIX):
         raise bad_request(
-            f"{name} is a node: `steer delete node {name.removeprefix(NODE_PREFIX)}` revokes its certificate"
+            f"{name} is a node: `{shell_command('steer delete node {}', name.removeprefix(NODE_PREFIX))}` revokes its certificate"
         )
     if name.startswith(MEMBER_PREFIX) or name == ANONYMOUS:
         raise bad_request(f"{name} is reserved for the control plane, and cannot be added or revoked")

@@ -9,7 +9,7 @@
         workloads           workloads.py, jobs.py, autoscalers.py, refusals.py
         networking          services.py, loadbalancers.py, listeners.py, connections.py, ingresses.py, gateways.py
         from a pod          clients.py, resolution.py   follows a real connection
-        volumes, nodes      claims.py, nodes.py, podnetwork.py
+        volumes, nodes      claims.py, trashed.py, nodes.py, podnetwork.py
         runs, but badly     rules/                      measurements, and well-known traps
         any other kind      anything.py                 conditions and events
     answer_url(view, url)   urls.py, requests.py        follows a real request
@@ -21,8 +21,8 @@ listed below it. A rule must not guess, because a wrong answer costs more than "
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from msgspec import structs
@@ -48,6 +48,7 @@ from control.insight.why import (
     rules,
     services,
     story,
+    trashed,
     urls,
     workloads,
 )
@@ -97,6 +98,9 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     subject = f"{resource.kind} {name}"
     if document is None:
         state, absence = absent.examine(view, resource, namespace, name)
+        if resource.kind == PersistentVolumeClaim.KIND and isinstance(remedy := absence.remedy, str):
+            advice = trashed.how_to_restore(view, namespace, name, remedy.rstrip("?") or "create it")
+            absence = replace(absence, remedy=advice or remedy)
         return structs.replace(_answer(view, reference, subject, [absence]), state=state)
     results = [changed.examine(view, resource, document, since)] if since else []
     if client:
@@ -106,7 +110,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
     is_fine = results[0].grade >= Grade.PAST and not results[0].undecided
     notes = list(checks.checked(view, document)) if is_fine and not client else []
     notes += _notes(view, resource, document)
-    question = label(resource.kind, name) + (f" --from {shlex.quote(client)}" if client else "")
+    question = [label(resource.kind, name), *(["--from", client] if client else [])]
     return _answer(view, reference, subject, results, question, notes)
 
 
@@ -119,7 +123,7 @@ def answer_url(view: View, url: Url, namespace: str) -> Answer:
     reference = ObjectReference(
         api_version=resource.api_version, kind=resource.kind, namespace=metadata["namespace"], name=metadata["name"]
     )
-    return _answer(view, reference, str(url), steps, shlex.quote(str(url)))
+    return _answer(view, reference, str(url), steps, [str(url)])
 
 
 def explanations(view: View, resource: Resource, document: Document) -> list[Explanation]:
@@ -194,14 +198,14 @@ def _answer(
     reference: ObjectReference,
     subject: str,
     results: list[Explanation],
-    question: str = "",
+    question: Sequence[str] = (),
     notes: Iterable[Finding] = (),
 ) -> Answer:
     """Build an answer from the first explanation. Explanations with other causes become findings."""
     first, *rest = results
     secondary = [
         Finding(
-            text=answer_of(view, reference, "it", explanation, "").answer.removesuffix("."),
+            text=answer_of(view, reference, "it", explanation, ()).answer.removesuffix("."),
             findings=explanation.findings,
         )
         for explanation in rest

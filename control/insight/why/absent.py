@@ -6,6 +6,7 @@ from difflib import get_close_matches
 
 from control.insight.why import deletion
 from control.insight.why.explanation import Explanation, Grade, label, listed
+from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from control.registry import Resource
 from steersman.answers import Finding
@@ -24,7 +25,7 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
             grade=Grade.WRONG,
             state=state,
             cause=f"namespace {namespace} does not exist",
-            remedy=f"choose another namespace with -n, or create it: steer create namespace {namespace}",
+            remedy=advise("choose another namespace with -n, or create it", "steer create namespace {}", namespace),
         )
     if namespace:
         other_namespaces = [obj["metadata"]["namespace"] for obj in view.list(kind) if obj["metadata"]["name"] == name]

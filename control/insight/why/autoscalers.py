@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
-from control.insight.why.fixes import Fix
+from control.insight.why.fixes import Fix, advise
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import Pod
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition, LabelSelector
+from steersman_common.shell import shell_command
 
 
 def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explanation]:
@@ -81,7 +82,10 @@ def _inactive(
             state=state,
             cause=f"{target.kind} {target.name} is scaled to 0, which disables autoscaling",
             remedy=Fix(
-                "scale it up", workload, {"spec": {"replicas": 1}}, command=f"steer scale {workload} --replicas 1"
+                "scale it up",
+                workload,
+                {"spec": {"replicas": 1}},
+                command=shell_command("steer scale {} --replicas 1", workload),
             ),
             findings=findings,
         )
@@ -112,7 +116,7 @@ def _inactive(
                     remedy=Fix(
                         "set a request",
                         workload,
-                        command=f"steer set resources {workload} --requests {resource}={amount}",
+                        command=shell_command("steer set resources {} --requests {}={}", workload, resource, amount),
                     ),
                     findings=findings,
                 )
@@ -121,7 +125,7 @@ def _inactive(
                 grade=Grade.WRONG,
                 state=state,
                 cause=f"no pod of {target.kind} {target.name} is ready, so there are no metrics",
-                remedy=f"find out why: steer why {workload}",
+                remedy=advise("find out why", "steer why {}", workload, namespace=autoscaler.namespace),
                 findings=findings,
             )
     remedies = {

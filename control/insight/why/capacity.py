@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from control.insight.why.explanation import Explanation, Grade
+from control.insight.why.fixes import Remedy, advise
 from control.insight.why.view import View
 from steersman import quantity
 from steersman.types import Pod
@@ -24,9 +25,10 @@ def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     full = percent >= FULL_PERCENT
     if claim.status.grows_on_node:
         pods = [pod for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod) and not pod.finished]
-        restart = "if this persists, recreate the pod that uses the claim"
+        text = "if this persists, recreate the pod that uses the claim"
+        restart: Remedy = text
         if pods and all(pod.metadata.controller for pod in pods):
-            restart += f": steer delete pod {' '.join(pod.name for pod in pods)} -n {claim.namespace}"
+            restart = advise(text, "steer delete pod {}", [pod.name for pod in pods], namespace=claim.namespace)
         return Explanation(
             grade=Grade.WRONG if full else Grade.WAITING,
             state="is not expanded yet",
@@ -71,11 +73,13 @@ def _used_percent(view: View, claim: PersistentVolumeClaim) -> int:
     return int(-(-usage["usedBytes"] * 100 // max(1, usage["usedBytes"] + usage["availableBytes"])))
 
 
-def _how_to_expand(view: View, claim: PersistentVolumeClaim) -> str:
+def _how_to_expand(view: View, claim: PersistentVolumeClaim) -> Remedy:
     name = claim.spec.storage_class_name or ""
     storage_class = view.get("storage.k8s.io/v1/StorageClass", "", name)
     if not name or (storage_class is not None and not storage_class.get("allowVolumeExpansion")):
         return "delete files, or copy them to a larger claim, because this claim cannot be expanded"
     size = quantity.render("storage", 2 * quantity.units(claim.spec.resources.requests.get("storage", 0)))
     patch = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
-    return f"delete files, or expand the claim: steer patch pvc {claim.name} -n {claim.namespace} -p '{patch}'"
+    return advise(
+        "delete files, or expand the claim", "steer patch pvc {} -p {}", claim.name, patch, namespace=claim.namespace
+    )

@@ -9,11 +9,13 @@ from typing import Final
 from control.ingress.acme.secrets import URGENT_AT, certificate_in, is_foreign
 from control.ingress.acme.settings import FAILED, ISSUED, ORDERED
 from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.fixes import Advice, Remedy
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.clock import rfc3339
 from steersman.types import Event, Secret
 from steersman_common.inspections import Certificate
+from steersman_common.shell import shell_command
 
 MESSAGE: Final = re.compile(r"Secret (\S+): (.*)", re.DOTALL)
 INVALID: Final = "has no valid TLS certificate"
@@ -66,15 +68,20 @@ def presented(view: View, certificate: Certificate, host: str, namespace: str) -
     visible = secret_namespace == namespace or view.get(Secret, secret_namespace, name) is not None
     secret = f"Secret {name}" if visible else "a Secret of another namespace"
     subject = f"the certificate in {secret}"
-    command = f"steer create secret tls {name} -n {secret_namespace} --cert FILE --key FILE"
-    renew = f"replace it: {command} --dry-run=client -o yaml | steer apply -f -" if visible else ""
+    command = shell_command("steer create secret tls {} -n {} --cert FILE --key FILE", name, secret_namespace)
+    renew: Remedy = (
+        Advice("replace it", f"{command} --dry-run=client -o yaml | steer apply -f -", secret_namespace)
+        if visible
+        else ""
+    )
+    remedy: Remedy
     if not certificate.secret:
         cause, remedy = f"no certificate is configured for {host}", "list the host and a Secret in the TLS settings"
         cause += ", so clients get a self-signed one"
         return Explanation(grade=Grade.DEGRADED, state=INVALID, cause=cause, remedy=remedy)
     if not certificate.exists:
         cause = f"{secret} does not exist" + (f" in namespace {secret_namespace}" if visible else "")
-        remedy = f"create it: {command}" if visible else ""
+        remedy = Advice("create it", command, secret_namespace) if visible else ""
     elif not certificate.usable or certificate.not_before is None or certificate.not_after is None:
         cause, remedy = f"{secret} has no certificate with a matching key (RSA of 2048 bits or more, or ECDSA)", renew
     elif certificate.not_after < view.now:

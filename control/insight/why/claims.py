@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from control.insight.why import capacity
+from control.insight.why import capacity, trashed
 from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
+from control.insight.why.fixes import Advice, Reason, Remedy, advise, reworded
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
 from steersman.answers import Finding
@@ -17,6 +18,7 @@ from steersman_common.localvolumes import DATA_MISSING, PROBLEMS, PROVISIONER, n
 from steersman_common.references import claim_names
 
 STATE: Final = "is not bound"
+CREATE: Final = "create it, or fix the claim name in the pod"
 
 
 def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | None:
@@ -31,7 +33,7 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
                     grade=Grade.WRONG,
                     state=STATE,
                     cause=f"PersistentVolumeClaim {name} does not exist in namespace {namespace}{hint}",
-                    remedy="create it, or fix the claim name in the pod",
+                    remedy=trashed.how_to_restore(view, namespace, name, CREATE) or CREATE,
                 )
             continue
         problem = next((result for result in _binding(view, claim) if result.grade < Grade.PAST), None)
@@ -40,7 +42,7 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
     return None
 
 
-def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> tuple[str, str] | None:
+def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> Reason | None:
     """Return the cause and the remedy if a claim ties an unschedulable pod to a single node."""
     for name in names:
         claim = view.get(PersistentVolumeClaim, namespace, name)
@@ -49,14 +51,16 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> tuple[st
             continue
         cause, node = f"the volume of its claim {name} is on node {node_name}", view.get(Node, "", node_name)
         if node is None:
-            return f"{cause}, which is not in the cluster", f"rejoin node {node_name}, or {_restore(namespace, name)}"
+            return f"{cause}, which is not in the cluster", _or_restore(f"rejoin node {node_name}", namespace, name)
         if node.spec.unschedulable:
-            remedy = f"uncordon the node: steer uncordon {node_name}"
+            remedy = advise("uncordon the node", "steer uncordon {}", node_name)
             if node_of(volume):
-                remedy = f"uncordon the node, or move the volume: steer volume move {name} -n {namespace}"
+                remedy = advise(
+                    "uncordon the node, or move the volume", "steer volume move {}", name, namespace=namespace
+                )
             return f"{cause}, which is cordoned", remedy
         if not node.ready:
-            return f"{cause}, which is not Ready", f"check the node: steer why node/{node_name}"
+            return f"{cause}, which is not Ready", advise("check the node", "steer why node/{}", node_name)
         return f"{cause}, where the pod cannot be scheduled", f"see the scheduler's other reasons for node {node_name}"
     return None
 
@@ -83,29 +87,25 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         yield shortage
 
 
-def _restore(namespace: str, name: str) -> str:
-    return f"restore a backup: steer backup restore --claim {namespace}/{name}"
+def _or_restore(text: str, namespace: str, name: str) -> Advice:
+    return advise(f"{text}, or restore a backup", "steer backup restore --claim {}/{}", namespace, name)
 
 
-def of_named_volume(view: View, claim: PersistentVolumeClaim) -> tuple[str, str] | None:
+def of_named_volume(view: View, claim: PersistentVolumeClaim) -> Reason | None:
     """Cause and remedy, if an unbound claim names a volume that is gone or that belongs to a deleted claim."""
     name = claim.spec.volume_name
     if not name:
         return None
     cause = f"PersistentVolumeClaim {claim.name} names PersistentVolume {name}"
-    restore = (
-        f"recreate the claim without volumeName to get an empty volume, or {_restore(claim.namespace, claim.name)}"
-    )
+    restore = _or_restore("recreate the claim without volumeName to get an empty volume", claim.namespace, claim.name)
     volume = view.get(PersistentVolume, "", name)
     if volume is None:
-        from_trash = (
-            f"if `steer volume list` shows it in the trash, run `steer volume restore {name} -n {claim.namespace}`"
-        )
+        from_trash = "if `steer volume list` shows it in this namespace's trash, use `steer volume restore`. Otherwise"
         if view.is_missing(PersistentVolume, "", name):
-            return f"{cause}, which does not exist", f"{from_trash}. Otherwise its data is gone: {restore}"
+            return f"{cause}, which does not exist", reworded(restore, from_trash + " its data is gone: {}")
         return (
             f"{cause}, which was deleted or cannot be bound (you may not read PersistentVolumes)",
-            f"{from_trash}. Otherwise ask an administrator whether it exists. If it was erased, {restore}",
+            reworded(restore, from_trash + " ask an administrator whether it exists. If it was erased, {}"),
         )
     owner = volume.spec.claim_ref
     if owner is None or owner.uid in ("", claim.uid) or (owner.namespace, owner.name) != (claim.namespace, claim.name):
@@ -115,7 +115,7 @@ def of_named_volume(view: View, claim: PersistentVolumeClaim) -> tuple[str, str]
     patch = '{"spec":{"claimRef":{"uid":null}}}'
     return (
         f"{cause}, which is still reserved for the deleted claim of the same name",
-        f"the data was retained, so bind the volume again: steer patch pv {name} -p '{patch}'",
+        advise("the data was retained, so bind the volume again", "steer patch pv {} -p {}", name, patch),
     )
 
 
@@ -126,7 +126,7 @@ def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
             grade=Grade.WRONG,
             state="has lost its volume",
             cause=f"PersistentVolume {claim.spec.volume_name} was deleted",
-            remedy=f"create a new claim, or {_restore(claim.namespace, claim.name)}",
+            remedy=_or_restore("create a new claim", claim.namespace, claim.name),
         )
     elif problem := next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None):
         state = "has lost its data" if problem.type == DATA_MISSING else "is not writable"
@@ -217,10 +217,12 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
 def _of_hidden_class(view: View, claim: PersistentVolumeClaim, notes: tuple[Finding, ...]) -> Explanation:
     """Explain an unbound claim from its events, for a user who may not read its StorageClass."""
     reason = notes[0].text if notes else f"you may not read its StorageClass {claim.spec.storage_class_name}"
-    remedy = f"ask an administrator to check the claim: steer why pvc/{claim.name} -n {claim.namespace}"
+    remedy: Remedy = advise(
+        "ask an administrator to check the claim", "steer why pvc/{}", claim.name, namespace=claim.namespace
+    )
     is_used = any(claim.name in claim_names(pod) for pod in view.list(Pod, claim.namespace))
     if not (notes or is_used):
-        remedy = f"create a pod that uses the claim, because many classes wait for one. Otherwise {remedy}"
+        remedy = reworded(remedy, "create a pod that uses the claim, because many classes wait for one. Otherwise {}")
     return Explanation(
         grade=Grade.WRONG if notes else Grade.WAITING,
         state=STATE,
@@ -237,7 +239,7 @@ def _is_provisioned(view: View, name: str) -> bool:
 
 def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
     """Why the unused volumes of the claim's class do not bind. A class of static volumes needs no StorageClass."""
-    reasons = []
+    reasons: list[Reason] = []
     for volume in view.list(PersistentVolume):
         if (volume.spec.storage_class_name or "") != (
             claim.spec.storage_class_name or ""
@@ -252,9 +254,17 @@ def _nearest_volume(view: View, claim: PersistentVolumeClaim) -> Explanation | N
                 )
             )
         elif volume.status.phase == "Released":
-            patch = f"""steer patch pv {volume.name} --type merge -p '{{"spec":{{"claimRef":null}}}}'"""
+            patch = '{"spec":{"claimRef":null}}'
             cause = f"{subject} matches claim {claim.name}, but is Released and still reserved for a deleted claim"
-            reasons.insert(0, (cause, f"release the volume for reuse, with its data: {patch}"))
+            remedy: Remedy = advise(
+                "release the volume for reuse, with its data",
+                "steer patch pv {} --type merge -p {}",
+                volume.name,
+                patch,
+            )
+            if (owner := volume.spec.claim_ref) is not None and owner.namespace != claim.namespace:
+                remedy = f"create a matching volume, because this one has the data of namespace {owner.namespace}"
+            reasons.insert(0, (cause, remedy))
         else:
             return None
     return Explanation(grade=Grade.WRONG, state=STATE, cause=reasons[0][0], remedy=reasons[0][1]) if reasons else None
@@ -300,7 +310,7 @@ def examine_volume(view: View, volume: PersistentVolume) -> Iterator[Explanation
                 grade=Grade.WRONG,
                 state="failed",
                 cause="it could not be reclaimed",
-                remedy=f"read its events: steer describe pv {volume.name}",
+                remedy=advise("read its events", "steer describe pv {}", volume.name),
                 findings=warnings(view, volume),
             )
         case _:

@@ -14,7 +14,7 @@ from msgspec import structs
 
 from control.insight.why import connections, listeners, podnetwork, resolution, services
 from control.insight.why.explanation import Explanation, Grade, by_severity, listed, several
-from control.insight.why.fixes import fix_spec
+from control.insight.why.fixes import advise, fix_spec
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -41,7 +41,7 @@ def follow(view: View, service: Service, client_name: str) -> list[Explanation]:
 def _unusable_client(view: View, client: Pod | None, namespace: str, name: str) -> Explanation:
     state = f"cannot be checked from pod {name}"
     if client is not None:
-        remedy = f"find out why: steer why pod/{name} -n {namespace}"
+        remedy = advise("find out why", "steer why pod/{}", name, namespace=namespace)
         return Explanation(grade=Grade.WRONG, state=state, cause="that pod is not running", remedy=remedy)
     if not view.is_missing(Pod, namespace, name):
         cause = f"you may not read pods in namespace {namespace}"
@@ -238,7 +238,7 @@ class _Connection:
             grade=Grade.WRONG,
             state=self._unreachable(port),
             cause=f"the Service's rules on node {node} do not work: {attempt}, although its pods accept connections",
-            remedy=f"if the Service did not change just now, check the node: steer why node/{node}",
+            remedy=advise("if the Service did not change just now, check the node", "steer why node/{}", node),
         )
 
     def _no_local_endpoint(self) -> Explanation:

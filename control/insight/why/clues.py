@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from control.insight.why import configuration, permissions
 from control.insight.why.explanation import listed
-from control.insight.why.fixes import Fix, Remedy
+from control.insight.why.fixes import Advice, Fix, Remedy
 from control.insight.why.view import View
 from steersman.types import Pod, Service
 from steersman.types.core import Container, Volume, VolumeMount
@@ -248,7 +248,16 @@ def _host_resolver(failure: Failure) -> Clue | None:
 @_rule("cannot")
 def _forbidden(failure: Failure) -> Clue | None:
     denial = permissions.DENIAL.search(failure.line.replace('\\"', '"'))  # structured logs escape the quotes
-    return Clue(*permissions.reason(failure.view, denial)) if denial is not None else None
+    if denial is None:
+        return None
+    cause, remedy = permissions.reason(failure.view, denial)
+    # A pod can log anything, so its word is not enough for a command that grants rights beyond its namespace.
+    namespace = failure.pod.namespace
+    if isinstance(remedy, Advice) and not (
+        remedy.namespace == namespace and denial["user"].startswith(f"system:serviceaccount:{namespace}:")
+    ):
+        return Clue(cause, f"if the pod should have access beyond its namespace, {remedy.text}")
+    return Clue(cause, remedy)
 
 
 @_rule(r"kubernetes\.io/serviceaccount|KUBERNETES_MASTER|service token file does not exist")

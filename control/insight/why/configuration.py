@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from control.insight.why.explanation import Explanation, Grade, label, listed
-from control.insight.why.fixes import Fix, Reason, Remedy
+from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import finding
 from control.insight.why.view import View
 from control.store.history import PastWrite
@@ -24,6 +24,7 @@ from steersman.types import Pod
 from steersman.types.core import Container, Volume
 from steersman_common import valuetraps
 from steersman_common.references import Reference, environment_references, pod_references
+from steersman_common.shell import shell_command
 
 
 def outdated(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
@@ -119,7 +120,7 @@ def _changed(
             grade=Grade.WRONG,
             state="will fail at its next start",
             cause=f"{use.kind} {use.name} was deleted",
-            remedy=f"restore it: steer undo {writes[0].kv.mod_revision}",
+            remedy=advise("restore it", "steer undo {}", writes[0].kv.mod_revision),
             findings=findings,
             origin=origin,
         )
@@ -150,7 +151,9 @@ def restart(view: View, pod: Pod, place: str) -> Remedy:
     if place.startswith(("deployment/", "statefulset/", "daemonset/")):
         metadata = {"annotations": {"kubectl.kubernetes.io/restartedAt": rfc3339(view.now)}}
         patch = {"spec": {"template": {"metadata": metadata}}}
-        return Fix("restart the pods", place, patch, command=f"steer rollout restart {place}", operational=True)
+        return Fix(
+            "restart the pods", place, patch, command=shell_command("steer rollout restart {}", place), operational=True
+        )
     if pod.metadata.controller is not None:
-        return f"replace the pod: steer delete pod {pod.name}"
+        return advise("replace the pod", "steer delete pod {}", pod.name, namespace=pod.namespace)
     return f"delete pod {pod.name} and create it again"

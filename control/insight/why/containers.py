@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from difflib import get_close_matches
@@ -13,7 +12,7 @@ from msgspec import UNSET
 
 from control.insight.why import capacity, clues, devices, limits, listeners, probes, spelling
 from control.insight.why.explanation import Explanation, Grade, finding_of, several
-from control.insight.why.fixes import Fix, Reason, Remedy, fix_container, reworded
+from control.insight.why.fixes import Fix, Reason, Remedy, advise, fix_container, reworded
 from control.insight.why.missing import created_since, missing, origin_in
 from control.insight.why.pulls import pull_advice
 from control.insight.why.view import View
@@ -24,6 +23,7 @@ from steersman_common.annotations import JOB_FAILED
 from steersman_common.devices import DEVICE_UNAVAILABLE
 from steersman_common.durations import human_duration
 from steersman_common.references import claim_name
+from steersman_common.shell import shell_command
 
 PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
@@ -226,8 +226,13 @@ class _Container:
             absent = [name for name in secrets if self.view.is_missing("Secret", self.pod.namespace, name)]
             if absent:
                 return f"its pull secret {absent[0]} does not exist in namespace {self.pod.namespace}", (
-                    f"create it: steer create secret docker-registry {absent[0]} --docker-server SERVER "
-                    "--docker-username USER --docker-password PASSWORD"
+                    advise(
+                        "create it",
+                        "steer create secret docker-registry {} --docker-server SERVER "
+                        "--docker-username USER --docker-password PASSWORD",
+                        absent[0],
+                        namespace=self.pod.namespace,
+                    )
                 )
             return (
                 f"the registry denies access to image {image}: it is private, or does not exist{hint}",
@@ -247,7 +252,7 @@ class _Container:
         )
 
     def _set_image(self, text: str, image: str = "") -> Fix:
-        command = f"steer set image {self.workload} {self.container.name}={shlex.quote(image or 'IMAGE')}"
+        command = shell_command("steer set image {} {}={}", self.workload, self.container.name, image or "IMAGE")
         fix = fix_container(text, self.workload, self.pod, self.container, image=image)
         # A typo gets a patch, but another version of the image does not.
         is_typo = spelling.is_similar(image, _short_image(self.container.image))
@@ -290,7 +295,8 @@ class _Container:
         )
         lines = self.view.read_log(self.pod.namespace, log)
         message = ended.message if ended.message is not UNSET else ""
-        read_log = f"steer logs {log.pod} -c {log.container}{' --previous' if log.previous else ''}"
+        template = "steer logs {} -c {} --previous" if log.previous else "steer logs {} -c {}"
+        read_log = advise("check its logs", template, log.pod, log.container, namespace=self.pod.namespace)
         if line := clues.error_line([*(lines or ()), *message.splitlines()]):
             symptom += f" after logging {clues.quoted(line)}"
             if clue := clues.explain(clues.Failure(self.view, self.pod, self.container, self.workload, line)):
@@ -299,7 +305,7 @@ class _Container:
                 return replace(
                     explanation,
                     cause=symptom,
-                    remedy=f"fix this error, or read the whole log: {read_log}",
+                    remedy=replace(read_log, text="fix this error, or read the whole log"),
                     logged=(line,),
                     is_symptom=True,
                 )
@@ -314,7 +320,7 @@ class _Container:
         return replace(
             explanation,
             cause=symptom,
-            remedy=f"check its logs: {read_log}",
+            remedy=read_log,
             findings=(*explanation.findings, ruled_out),
             undecided=explanation.grade is not Grade.PAST,
             is_symptom=True,
@@ -386,7 +392,9 @@ class _Container:
             )
         error = _runtime_error(message)
         if KERNEL_ERROR.search(message) and "exec" not in error:
-            return error, f"check whether the node's kernel supports this: steer why node/{self.pod.spec.node_name}"
+            return error, advise(
+                "check whether the node's kernel supports this", "steer why node/{}", self.pod.spec.node_name
+            )
         return error, Fix("change its command" if "exec" in error else "change what the message names", self.workload)
 
     def _full_claim(self) -> Explanation | None:

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from control.insight.why.explanation import Explanation, Grade, conditions_of, label, listed
-from control.insight.why.fixes import with_namespace_flags
+from control.insight.why.fixes import Remedy, advise
 from control.insight.why.pods import DISRUPTIONS
 from control.insight.why.story import is_person, root, story, writer
 from control.insight.why.view import View
@@ -59,11 +59,11 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
     if not cause and root_cause is not None and root_cause is not finding:
         cause = root_cause.text
-    remedy = ""
+    remedy: Remedy = ""
     if successor := _successor(view, resource, namespace, last_version, write.time):
         remedy = f"{successor} replaced it"
     elif is_person(write.cause.actor) and not _is_owned(last_version):
-        remedy = f"restore it: steer undo {write.kv.mod_revision}"
+        remedy = advise("restore it", "steer undo {}", write.kv.mod_revision)
     findings = [finding] if finding is not None else []
     if disruption is not None:
         findings.append(Finding(text=f"{disruption.get('reason')}: {disruption.get('message', '')}"))
@@ -121,7 +121,7 @@ def terminating(view: View, resource: Resource, document: Document) -> Iterator[
     yield Explanation(grade=grade, state=since, cause=cause, remedy=remedy, findings=tuple(findings))
 
 
-def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade, str, str]:
+def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade, str, Remedy]:
     """Return the grade, cause and remedy for whatever delays an object's deletion."""
     metadata = document["metadata"]
     if resource.kind == "Namespace":
@@ -137,22 +137,37 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
             if users:
                 staying = next((pod for pod in users if not pod.deleting), None)
                 remedy = (
-                    f"delete the pod first: steer delete {label('pod', staying.name)}"
+                    advise(
+                        "delete the pod first",
+                        "steer delete {}",
+                        label("pod", staying.name),
+                        namespace=metadata.get("namespace", ""),
+                    )
                     if staying is not None
-                    else f"wait for the pod to stop, or see what delays it: steer why {label('pod', users[0].name)}"
+                    else advise(
+                        "wait for the pod to stop, or see what delays it",
+                        "steer why {}",
+                        label("pod", users[0].name),
+                        namespace=metadata.get("namespace", ""),
+                    )
                 )
                 return Grade.WRONG, f"pod {listed([pod.name for pod in users])} still uses it", remedy
         elif finalizer in KNOWN_FINALIZERS:
             return Grade.WAITING, *KNOWN_FINALIZERS[finalizer]
         else:
             name = label(resource.qualified if resource.group else resource.singular, metadata["name"])
-            patch = """'{"metadata":{"finalizers":null}}'"""
+            patch = '{"metadata":{"finalizers":null}}'
             return (
                 Grade.WRONG,
                 f"its finalizer {finalizer} has not been removed",
                 (
-                    f"check that the finalizer's controller is running, or remove all finalizers: steer patch {name} "
-                    f"--type merge -p {patch}"
+                    advise(
+                        "check that the finalizer's controller is running, or remove all finalizers",
+                        "steer patch {} --type merge -p {}",
+                        name,
+                        patch,
+                        namespace=metadata.get("namespace", ""),
+                    )
                 ),
             )
     if resource.kind == "Pod":
@@ -160,7 +175,7 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
     return Grade.WAITING, "", ""
 
 
-def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, str]:
+def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, Remedy]:
     """Return the grade, cause and remedy for a pod that its node has not stopped yet."""
     node = view.get(Node, "", pod.spec.node_name) if pod.spec.node_name else None
     if pod.spec.node_name and node is None and view.is_missing(Node, "", pod.spec.node_name):
@@ -173,7 +188,12 @@ def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, str]:
         return (
             Grade.WRONG,
             f"node {node.name} is not ready and cannot confirm that the pod has stopped",
-            f"restore the node or, if it is permanently shut down, force the deletion: steer delete pod {pod.name} --force",
+            advise(
+                "restore the node or, if it is permanently shut down, force the deletion",
+                "steer delete pod {} --force",
+                pod.name,
+                namespace=pod.namespace,
+            ),
         )
     grace = pod.metadata.deletion_grace_period_seconds or 0
     statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
@@ -182,7 +202,7 @@ def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, str]:
     return Grade.WAITING, f"its containers have a grace period of {grace} s before they are killed", ""
 
 
-def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, str] | None:
+def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, Remedy] | None:
     """The object in a terminating namespace whose deletion is stuck."""
     for resource in view.kinds():
         for document in view.list(f"{resource.api_version}/{resource.kind}", namespace) if resource.namespaced else ():
@@ -191,11 +211,11 @@ def _content_blocker(view: View, namespace: str) -> tuple[Grade, str, str] | Non
                 # For a claim in use, report the pod instead.
                 if grade is Grade.WRONG and not cause.endswith("still uses it"):
                     name = f"{resource.kind} {document['metadata']['name']}"
-                    return grade, f"{name} cannot be deleted: {cause}", with_namespace_flags(remedy, namespace)
+                    return grade, f"{name} cannot be deleted: {cause}", remedy
     return None
 
 
-def _namespace_blocker(document: Document) -> tuple[Grade, str, str]:
+def _namespace_blocker(document: Document) -> tuple[Grade, str, Remedy]:
     """Return the grade, cause and remedy that a terminating namespace's conditions give."""
     conditions = {
         condition["type"]: condition

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.fixes import Reason, Remedy, advise, reworded
 from control.insight.why.view import View
 from steersman import quantity
 from steersman.types import Node, Pod
@@ -14,7 +15,7 @@ from steersman_common.devices import TOO_FEW_DEVICES
 PLUGIN_DIRECTORY: Final = "/device-plugins"  # the end of the hostPath through which a plug-in registers
 
 
-def not_offered(view: View, resource: str, eligible: Collection[str]) -> tuple[str, str] | None:
+def not_offered(view: View, resource: str, eligible: Collection[str]) -> Reason | None:
     """The cause and the remedy, if an eligible node has a resource, but some or all of its devices are unusable."""
     for node in view.list(Node):
         if node.name not in eligible or resource not in node.status.capacity:
@@ -29,11 +30,11 @@ def not_offered(view: View, resource: str, eligible: Collection[str]) -> tuple[s
     return None
 
 
-def how_to_get(view: View, pod: Pod, message: str) -> str:
+def how_to_get(view: View, pod: Pod, message: str) -> Remedy:
     """The remedy for a container that waits for a device on its node."""
     check = _check_plugin(view, pod.spec.node_name)
     if message.startswith(TOO_FEW_DEVICES):
-        return f"free a device by deleting another pod on that node, or {check}"
+        return reworded(check, "free a device by deleting another pod on that node, or {}")
     return check
 
 
@@ -56,14 +57,14 @@ def unhealthy(view: View, pod: Pod) -> Iterator[Explanation]:
                 )
 
 
-def _check_plugin(view: View, node: str) -> str:
+def _check_plugin(view: View, node: str) -> Remedy:
     """Suggest a device plug-in to check. The API does not say which pod serves a resource, so prefer an unready one."""
     pods = view.list(Pod) if view.may_list(Pod, "") else []
     plugins = [pod for pod in pods if pod.spec.node_name == node and not pod.finished and _is_plugin(pod)]
     if down := next((pod for pod in plugins if not pod.ready), None):
-        return f"check the device plug-in: steer why pod/{down.name} -n {down.namespace}"
+        return advise("check the device plug-in", "steer why pod/{}", down.name, namespace=down.namespace)
     if len(plugins) == 1:
-        return f"read the device plug-in's log: steer logs {plugins[0].name} -n {plugins[0].namespace}"
+        return advise("read the device plug-in's log", "steer logs {}", plugins[0].name, namespace=plugins[0].namespace)
     return f"check that the device plug-in runs on node {node}, and read its log"
 
 

@@ -1,27 +1,28 @@
-"""How a rule of `steer why` states its remedy: as text, or as a `Fix` if the remedy is a change to an object.
+"""How a rule of `steer why` states its remedy: as text, as `Advice` with a command, or as a `Fix` to an object.
 
-Text may end with a command, after a colon: "scale it up: steer scale deployment/web --replicas 1".
-`offers.py` turns either form into the fields of an answer.
+`offers.py` turns each form into the fields of an answer. Text may quote users, so it is never searched for a command.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Any
 
 from steersman.types import KubeObject, Pod
 from steersman.types.core import Container
+from steersman_common.shell import shell_command
 
 Document = dict[str, Any]
 
-# A command ends at punctuation that belongs to the sentence. Commas inside an argument are followed by no space.
-_COMMAND: Final = re.compile(r"\bsteer(?: (?:'[^']*'|(?:[^\s,;()`'&]|,(?=\S))+))+")
-_NAMESPACED: Final = re.compile(
-    r"steer (?:create|delete|describe|edit|get|logs|patch|replace|rollout|scale|set|why) "
-    r"(?!(?:cluster\w+|namespace|node|pv|persistentvolume|\w+webhookconfiguration)[ /])"
-)
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """An instruction, its command, and the namespace that the command acts in."""
+
+    text: str
+    command: str
+    namespace: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +36,7 @@ class Fix:
         pod: the pod that showed the fault.
         repairs: by key of a ConfigMap or Secret, the name of the `ValueTrap` to repair.
         command: replaces the default, which is `steer why --fix` with a patch, and `steer edit` without one.
+            The namespace is added to it.
         operational: an action such as a restart, which does not belong in a chart or a manifest.
     """
 
@@ -48,8 +50,13 @@ class Fix:
     operational: bool = False
 
 
-Remedy = str | Fix
+Remedy = str | Advice | Fix
 Reason = tuple[str, Remedy]  # a cause, and its remedy
+
+
+def advise(text: str, template: str, *values: object, namespace: str = "") -> Advice:
+    """Return an instruction with a command. The other parameters are those of `shell_command`."""
+    return Advice(text, shell_command(template, *values, namespace=namespace), namespace)
 
 
 def fix_spec(text: str, obj: KubeObject, command: str = "", **fields: Any) -> Fix:
@@ -66,25 +73,9 @@ def fix_container(text: str, workload: str, pod: Pod, container: Container, **fi
 
 def reworded(remedy: Remedy, template: str) -> Remedy:
     """Put a remedy's text into a template, at "{}"."""
-    return replace(remedy, text=template.format(remedy.text)) if isinstance(remedy, Fix) else template.format(remedy)
+    return template.format(remedy) if isinstance(remedy, str) else replace(remedy, text=template.format(remedy.text))
 
 
 def in_namespace(remedy: Remedy, namespace: str) -> Remedy:
-    """Give a remedy a namespace, unless it has one."""
-    if isinstance(remedy, Fix):
-        return replace(remedy, namespace=remedy.namespace or namespace)
-    return with_namespace_flags(remedy, namespace)
-
-
-def with_namespace_flags(text: str, namespace: str) -> str:
-    """Add the namespace to each command that needs one and has none, so that the command works as printed.
-
-    >>> with_namespace_flags("change it (steer edit job/a), or run: steer uncordon n1", "shop")
-    'change it (steer edit job/a -n shop), or run: steer uncordon n1'
-    """
-
-    def complete(match: re.Match[str]) -> str:
-        command = match[0]
-        return f"{command} -n {namespace}" if _NAMESPACED.match(command) and " -n " not in command else command
-
-    return _COMMAND.sub(complete, text) if namespace else text
+    """Give a fix a namespace, unless it has one."""
+    return replace(remedy, namespace=remedy.namespace or namespace) if isinstance(remedy, Fix) else remedy

@@ -12,7 +12,7 @@ from control.ingress.nginx.values import PREFIX
 from control.ingress.reports import HOST_CONFLICT, NOT_SERVED, PORT_CONFLICT
 from control.insight.why import certificates, connections, foreignsettings, requests, services
 from control.insight.why.explanation import Explanation, Grade, label, listed, warnings
-from control.insight.why.fixes import Fix
+from control.insight.why.fixes import Fix, advise
 from control.insight.why.view import View
 from control.registry.kinds.networking import ingress_backends
 from steersman.answers import Finding
@@ -60,7 +60,9 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
                 grade=Grade.WRONG,
                 state="has no TLS certificate",
                 cause=f"Secret {secret} does not exist in namespace {namespace}",
-                remedy=f"create it: steer create secret tls {secret} -n {namespace} --cert FILE --key FILE",
+                remedy=advise(
+                    "create it", "steer create secret tls {} --cert FILE --key FILE", secret, namespace=namespace
+                ),
                 findings=(Finding(text="docs/guides/https.md explains when the cluster obtains a certificate itself"),),
             )
     proxies_namespace, proxies_name = nodebalancer.PROXY_SERVICE.split("/")
@@ -113,7 +115,9 @@ def _basic_auth(view: View, metadata: Document) -> Iterator[Explanation]:
             grade=Grade.WRONG,
             state="answers 503",
             cause=f"Secret {name}, which its annotation auth-secret names, does not exist in namespace {namespace}",
-            remedy=f"create it: steer create secret generic {name} -n {namespace} --from-file auth=HTPASSWD_FILE",
+            remedy=advise(
+                "create it", "steer create secret generic {} --from-file auth=HTPASSWD_FILE", name, namespace=namespace
+            ),
         )
     elif secret and annotations.get(f"{PREFIX}auth-secret-type") != "auth-map" and "auth" not in secret.get("data", {}):
         yield Explanation(

@@ -12,12 +12,13 @@ from zoneinfo import ZoneInfo
 from control import cron
 from control.insight.why import pods, refusals, workloads
 from control.insight.why.explanation import Explanation, Grade, finding_of, label, listed, several, warnings
-from control.insight.why.fixes import Fix, fix_spec
+from control.insight.why.fixes import Fix, advise, fix_spec
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types import CronJob, Job, Pod
+from steersman_common.shell import shell_command
 
 START_DELAY_S: Final = 10  # a run counts as missed only after this delay
 SIDECAR_DELAY_S: Final = 20  # a sidecar that watches the main container needs less time to exit
@@ -55,7 +56,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
                 grade=Grade.WRONG,
                 state=failed_state,
                 cause=failed.message,
-                remedy=f"read its events: steer describe job {job.name}",
+                remedy=advise("read its events", "steer describe job {}", job.name, namespace=job.namespace),
                 findings=(finding,),
             )
         return
@@ -84,7 +85,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
 
 
 def _resume(job: Job | CronJob) -> Fix:
-    command = f"""steer patch {label(job.KIND, job.name)} -p '{{"spec":{{"suspend":false}}}}'"""
+    command = shell_command("steer patch {} -p {}", label(job.KIND, job.name), '{"spec":{"suspend":false}}')
     return fix_spec("resume it", job, command, suspend=False)
 
 
@@ -174,7 +175,11 @@ def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.d
     if running and spec.concurrency_policy == "Forbid":
         cause = f"Job {listed(running)} is still running, and concurrencyPolicy is Forbid"
         return replace(
-            explanation, cause=cause, remedy=f"wait for that Job, or delete it: steer delete job {running[0]}"
+            explanation,
+            cause=cause,
+            remedy=advise(
+                "wait for that Job, or delete it", "steer delete job {}", running[0], namespace=cron_job.namespace
+            ),
         )
     for event in reversed(view.events(cron_job.uid, cron_job.namespace)):
         if event.reason == "FailedCreate" and (event.last_timestamp or "") >= rfc3339(missed):
@@ -191,7 +196,10 @@ def _why_missed(view: View, cron_job: CronJob, jobs: Sequence[Job], missed: dt.d
         )
     ruled_out = Finding(text="ruled out: suspension, a running Job, a starting deadline, and a rejected Job")
     return replace(
-        explanation, remedy="check the control plane: steer cluster status", findings=(ruled_out,), undecided=True
+        explanation,
+        remedy=advise("check the control plane", "steer cluster status"),
+        findings=(ruled_out,),
+        undecided=True,
     )
 
 

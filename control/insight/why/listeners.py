@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from control.controllers.network import endpointslice
 from control.insight.why.explanation import Explanation, Grade, label, listed, several
-from control.insight.why.fixes import Fix, fix_spec
+from control.insight.why.fixes import Fix, Remedy, advise, fix_spec
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -27,7 +27,7 @@ class Fault(NamedTuple):
     """A problem with a pod's port. `text` continues a sentence that starts with "pod NAME"."""
 
     text: str
-    remedy: str = ""
+    remedy: Remedy = ""
 
 
 def declared_ports(pod: Pod) -> Iterator[ContainerPort]:
@@ -113,7 +113,7 @@ def of_port(
             or (
                 _retarget(service, port, {entry for _, reply in answered for entry in open_ports(reply)})
                 if in_all
-                else f"check its log: steer logs {pod.name} -n {pod.namespace}"
+                else advise("check its log", "steer logs {}", pod.name, namespace=pod.namespace)
             ),
             findings=(*(Finding(text=f"pod {pod.name} {problem.text}") for pod, problem in faults[1:]), *findings),
             origin=label("pod", pod.name) if problem.remedy or not in_all else "",  # otherwise the Service is at fault

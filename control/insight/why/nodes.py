@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from control.insight.why import kernel, podnetwork
 from control.insight.why.explanation import Explanation, Grade, label, listed, several, warnings
-from control.insight.why.fixes import Fix
+from control.insight.why.fixes import Fix, Remedy, advise
 from control.insight.why.view import View
 from control.insight.why.workloads import change_of
 from steersman.answers import Finding
@@ -15,6 +16,7 @@ from steersman.types import Node, Pod
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume
 from steersman_common.localvolumes import node_of
+from steersman_common.shell import shell_command
 
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 
@@ -69,10 +71,11 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
         yield Explanation(grade=Grade.FINE, state=state, findings=tuple(findings))
 
 
-def _after_drain(view: View, node: Node) -> str:
-    uncordon = f"uncordon it: steer uncordon {node.name}"
+def _after_drain(view: View, node: Node) -> Remedy:
+    uncordon = advise("uncordon it", "steer uncordon {}", node.name)
     if any(node_of(volume) == node.name for volume in view.list(PersistentVolume)):
-        return f"to retire it, move its volumes with `steer volume move --from {node.name}`, or else {uncordon}"
+        move = shell_command("steer volume move --from {}", node.name)
+        return replace(uncordon, text=f"to retire it, move its volumes with `{move}`, or else uncordon it")
     return uncordon
 
 

@@ -1,18 +1,19 @@
 """Builds the answer of `steer why` from an explanation, and decides whether to offer a patch for `--fix`.
 
 No patch is offered for an object that a tool or a controller manages, because the manager would revert it.
+Neither a patch nor a command changes another namespace, because a log line or a reference can name any object.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from control.insight.why import configuration
 from control.insight.why.explanation import Explanation, Grade, with_pronoun
-from control.insight.why.fixes import Fix, Remedy, with_namespace_flags
+from control.insight.why.fixes import Advice, Fix, Remedy
 from control.insight.why.pods import workload_of
 from control.insight.why.view import View
 from control.registry import Resource, strategic
@@ -22,6 +23,7 @@ from steersman.types.core import ObjectReference
 from steersman_common import savedobjects, valuetraps
 from steersman_common.changes import ABSENT, changes
 from steersman_common.references import pod_references
+from steersman_common.shell import shell_command, shell_join
 
 Document = dict[str, Any]
 
@@ -38,6 +40,7 @@ MANAGERS: Final = {
 }
 POD_SPEC_PATHS: Final = {"Pod": ("spec",), "CronJob": ("spec", "jobTemplate", "spec", "template", "spec")}
 TEMPLATE_PATH: Final = ("spec", "template", "spec")
+READ_ONLY_COMMANDS: Final = ("steer why ", "steer describe ", "steer logs ")
 IMMUTABLE_PODS: Final = ("pod", "job")  # most changes to their pod spec need a new object
 
 
@@ -50,8 +53,10 @@ class Offer(NamedTuple):
     managed_by: str = ""
 
 
-def answer_of(view: View, reference: ObjectReference, subject: str, explanation: Explanation, question: str) -> Answer:
-    """Build an answer without findings. `question` is the arguments of `steer why` that produce this answer, or ""."""
+def answer_of(
+    view: View, reference: ObjectReference, subject: str, explanation: Explanation, question: Sequence[str]
+) -> Answer:
+    """Build an answer without findings. `question` is the arguments of `steer why` that produce this answer, if any."""
     offer = _offer(view, explanation.remedy, reference.namespace, question)
     problem, cause = f"{subject} {explanation.state}", with_pronoun(subject, explanation.cause)
     remedy = f"{offer.fix}: {offer.command}" if offer.command else offer.fix
@@ -71,13 +76,21 @@ def answer_of(view: View, reference: ObjectReference, subject: str, explanation:
     )
 
 
-def _offer(view: View, remedy: Remedy, namespace: str, question: str) -> Offer:
+def _offer(view: View, remedy: Remedy, namespace: str, question: Sequence[str]) -> Offer:
     if isinstance(remedy, str):
-        text, _, arguments = with_namespace_flags(remedy, namespace).partition(": steer ")
-        return Offer(text, arguments and f"steer {arguments}")
+        return Offer(remedy)
     target_namespace = remedy.namespace or namespace
+    is_elsewhere = namespace not in ("", target_namespace)
+    elsewhere = f"ask the owners of namespace {target_namespace} about this fix: {remedy.text}"
+    if isinstance(remedy, Advice):
+        is_withheld = is_elsewhere and not remedy.command.startswith(READ_ONLY_COMMANDS)
+        return Offer(elsewhere) if is_withheld else Offer(remedy.text, remedy.command)
+    if is_elsewhere:
+        return Offer(elsewhere, shell_command("steer why {}", remedy.target, namespace=target_namespace))
     type_name, _, name = remedy.target.partition("/")
     resource = view.resource_named(type_name)
+    if resource is not None and not resource.namespaced and namespace:
+        target_namespace, question = "", ()  # no patch, because the object belongs to the whole cluster
     document = view.get(f"{resource.api_version}/{resource.kind}", target_namespace, name) if resource else None
     patch = None
     if resource is not None and document is not None:
@@ -85,12 +98,16 @@ def _offer(view: View, remedy: Remedy, namespace: str, question: str) -> Offer:
             return Offer(f"{remedy.text}. {manager[0]} manages this, so change {manager[1]}", managed_by=manager[0])
         patch = _patch(view, resource, document, remedy) if question and view.is_present else None
     if remedy.command:
-        return Offer(remedy.text, with_namespace_flags(remedy.command, target_namespace), patch)
+        return Offer(remedy.text, f"{remedy.command} {shell_join(_flag(target_namespace))}".rstrip(), patch)
     if patch is not None:
-        return Offer(remedy.text, f"steer why {question} --fix" + (f" -n {namespace}" if namespace else ""), patch)
+        return Offer(remedy.text, shell_join(["steer", "why", *question, "--fix", *_flag(namespace)]), patch)
     if type_name in IMMUTABLE_PODS:
         return Offer(f"{remedy.text}. A change to {remedy.target} takes effect only in a new {type_name}")
-    return Offer(remedy.text, with_namespace_flags(f"steer edit {remedy.target}", target_namespace))
+    return Offer(remedy.text, shell_command("steer edit {}", remedy.target, namespace=target_namespace))
+
+
+def _flag(namespace: str) -> list[str]:
+    return ["-n", namespace] if namespace else []
 
 
 def _manager(resource: Resource, document: Document, fix: Fix) -> tuple[str, str] | None:
@@ -149,7 +166,7 @@ def _restarts(view: View, source: ObjectReference, fix: Fix) -> Iterator[str]:
         if not (pod.finished or pod.deleting) and any(
             use[:3] in repaired for use in pod_references(pod.spec.to_dict())
         ):
-            offer = _offer(view, configuration.restart(view, pod, workload_of(view, pod)), pod.namespace, "")
+            offer = _offer(view, configuration.restart(view, pod, workload_of(view, pod)), pod.namespace, ())
             yield offer.command or offer.fix
 
 

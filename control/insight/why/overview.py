@@ -62,7 +62,7 @@ class Symptom(NamedTuple):
         reference = ObjectReference(
             api_version=self.api_version, kind=self.kind, namespace=self.namespace, name=self.name
         )
-        return answer_of(view, reference, self.subject, self.explanation, label(self.kind, self.name))
+        return answer_of(view, reference, self.subject, self.explanation, [label(self.kind, self.name)])
 
 
 def answer(

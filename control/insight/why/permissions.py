@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-import shlex
 from typing import Any, Final, NamedTuple
 
 from control.insight.why.explanation import label, listed
+from control.insight.why.fixes import Advice, Reason, Remedy, advise
 from control.insight.why.view import View
+from steersman_common.shell import shell_join
 
 Document = dict[str, Any]
-# The groups accept few characters, because their text may come from a log, and ends up in a suggested command.
 DENIAL: Final = re.compile(
     r'User "(?P<user>[^"]+)" cannot (?P<verb>\w+) resource "(?P<resource>[\w./*-]+)" in API group "(?P<group>[\w.*-]*)"'
     r'(?: in the namespace "(?P<namespace>[\w-]+)"| at the cluster scope)'
@@ -22,10 +22,10 @@ class NearMiss(NamedTuple):
     """Why a binding that almost allows a request does not. Without a remedy, a new binding is suggested."""
 
     text: str
-    remedy: str = ""
+    remedy: Remedy = ""
 
 
-def reason(view: View, denial: re.Match[str]) -> tuple[str, str]:
+def reason(view: View, denial: re.Match[str]) -> Reason:
     """The cause and the remedy for a match of DENIAL."""
     user, verb, resource, group = denial["user"], denial["verb"], denial["resource"], denial["group"]
     namespace = denial["namespace"] or ""
@@ -38,16 +38,18 @@ def reason(view: View, denial: re.Match[str]) -> tuple[str, str]:
         cause += f" ({near_miss.text})"
         if near_miss.remedy:
             return cause, near_miss.remedy
-    subject = f"--serviceaccount {shlex.quote(account)}" if account != user else f"--user {shlex.quote(user)}"
-    scope, namespace_flag = ("", f" -n {namespace}") if namespace else ("cluster", "")
+    subject = ["--serviceaccount" if account != user else "--user", account]
+    scope, namespace_flag = ("", ["-n", namespace]) if namespace else ("cluster", [])
     plural, slash, subresource = resource.partition("/")
     name = re.sub(r"[^a-z0-9]+", "-", f"{account.rpartition(':')[2]} {verb} {resource}".lower()).strip("-")
-    bind = f"steer create {scope}rolebinding {name}{namespace_flag}"
+    bind = ["steer", "create", f"{scope}rolebinding", name, *namespace_flag]
     if role := _role(view, verb, group, resource):
-        return cause, f"an administrator can grant the role {role}: {bind} --clusterrole {role} {subject}"
+        command = shell_join([*bind, "--clusterrole", role, *subject])
+        return cause, Advice(f"an administrator can grant the role {role}", command, namespace)
     qualified = f"{plural}{'.' if group else ''}{group}{slash}{subresource}"
-    create = f"steer create {scope}role {name}{namespace_flag} --verb {verb} --resource {qualified}"
-    return cause, f"an administrator can grant this right: {create} && {bind} --{scope}role {name} {subject}"
+    create = ["steer", "create", f"{scope}role", name, *namespace_flag, "--verb", verb, "--resource", qualified]
+    command = " && ".join(map(shell_join, (create, [*bind, f"--{scope}role", name, *subject])))
+    return cause, Advice("an administrator can grant this right", command, namespace)
 
 
 def _role(view: View, verb: str, group: str, resource: str) -> str:
@@ -100,7 +102,7 @@ def _near_miss(view: View, denial: re.Match[str]) -> NearMiss | None:
     return None
 
 
-def _fix_subject(view: View, binding: Document, subject: Document, account_namespace: str) -> str:
+def _fix_subject(view: View, binding: Document, subject: Document, account_namespace: str) -> Remedy:
     """How to correct a subject with the wrong namespace. A ClusterRoleBinding of an existing account is left alone."""
     binding_namespace, name = binding["metadata"].get("namespace", ""), binding["metadata"]["name"]
     if subject["kind"] != "ServiceAccount":
@@ -109,8 +111,12 @@ def _fix_subject(view: View, binding: Document, subject: Document, account_names
     if not binding_namespace and not is_unused:
         return ""
     alternative = "" if is_unused else ", or add a second subject if both accounts need the role"
-    edit = f"steer edit {label(binding['kind'], name)}{f' -n {binding_namespace}' if binding_namespace else ''}"
-    return f"an administrator can change the subject's namespace to {account_namespace}{alternative}: {edit}"
+    return advise(
+        f"an administrator can change the subject's namespace to {account_namespace}{alternative}",
+        "steer edit {}",
+        label(binding["kind"], name),
+        namespace=binding_namespace,
+    )
 
 
 def _user_of(subject: Document, binding_namespace: str) -> str:

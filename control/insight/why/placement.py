@@ -15,7 +15,7 @@ import numpy as np
 
 from control.insight.why import claims, devices, spelling
 from control.insight.why.explanation import Explanation, Grade, listed, several
-from control.insight.why.fixes import Fix, Reason, Remedy
+from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.story import writer
 from control.insight.why.view import View
 from control.scheduler.decide import FilterCache, Profile, RefusalCount, explained, passing, place, rate
@@ -104,7 +104,10 @@ def pending(view: View, pod: Pod, workload: str) -> Explanation:
         return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy="wait a few seconds")
     if not decision.nodes:
         return Explanation(
-            grade=Grade.WRONG, state=STATE, cause="the cluster has no nodes", remedy="add a node: steer token create"
+            grade=Grade.WRONG,
+            state=STATE,
+            cause="the cluster has no nodes",
+            remedy=advise("add a node", "steer token create"),
         )
     refused, eligible = _decisive_refusal(nodes, info, decision.refused)
     findings = (Finding(text=explain(decision)),)
@@ -148,7 +151,7 @@ def _explain_refusal(
             names = nodes.named(nodes.unschedulable & eligible)
             if tied := claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims]):
                 return tied
-            return f"node {listed(names)} is cordoned", f"uncordon it: steer uncordon {names[0]}"
+            return f"node {listed(names)} is cordoned", advise("uncordon it", "steer uncordon {}", names[0])
         case "TaintToleration":
             return _untolerated_taint(view, set(nodes.named(eligible)), refused)
         case "NodeAffinity":
@@ -159,7 +162,10 @@ def _explain_refusal(
             return _port_conflict(nodes, pod, noun)
         case "VolumeBinding":
             tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims])
-            return tied or (refused.reason, f"check its claims: steer why pvc/{pod.claims[0].name}")
+            return tied or (
+                refused.reason,
+                advise("check its claims", "steer why pvc/{}", pod.claims[0].name, namespace=pod.namespace),
+            )
         case "InterPodAffinity" | "PodTopologySpread":
             keys = [
                 term.topology_key for term in (pod.affinity if refused.plugin == "InterPodAffinity" else pod.spreads)
@@ -226,11 +232,11 @@ def _untolerated_taint(view: View, eligible: set[str], refused: RefusalCount) ->
         if node.name in eligible and any(taint.key == key for taint in node.spec.taints)
     ]
     if key in ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"):
-        return f"node {listed(names)} is not ready", f"check the node: steer why node/{names[0]}"
+        return f"node {listed(names)} is not ready", advise("check the node", "steer why node/{}", names[0])
     cause = f"node {listed(names)} has the taint {key}, which the pod does not tolerate"
     if key.startswith("node.kubernetes.io/"):  # it reflects the node's state, and would come back
-        return cause, f"check the node: steer why node/{names[0]}"
-    return cause, f"add a toleration to the pod, or remove the taint: steer taint node {names[0]} {key}-"
+        return cause, advise("check the node", "steer why node/{}", names[0])
+    return cause, advise("add a toleration to the pod, or remove the taint", "steer taint node {} {}-", names[0], key)
 
 
 def _unmatched_labels(view: View, nodes: NodeTable, pod: PodInfo, workload: str) -> Reason:
@@ -269,7 +275,9 @@ def _selector_remedy(view: View, nodes: NodeTable, pod: PodInfo, key: str, workl
             f"change the nodeSelector to {key}={meant[0]}", workload, {"nodeSelector": {key: meant[0]}}, pending_pod
         )
     if unlabelled := nodes.named(nodes.alive & (column < 0)):
-        return f"fix nodeSelector in {workload}, or label a node: steer label node {unlabelled[0]} {key}={value}"
+        return advise(
+            f"fix nodeSelector in {workload}, or label a node", "steer label node {} {}={}", unlabelled[0], key, value
+        )
     return Fix("select an existing value in nodeSelector, or add a matching node", workload)
 
 

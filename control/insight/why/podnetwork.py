@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from control.insight.why.explanation import Explanation, Grade, label, listed
+from control.insight.why.fixes import advise
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.types import Node, Pod
@@ -68,5 +69,5 @@ def between(view: View, client: Pod, server: Pod, attempt: str, doubt: str) -> E
         grade=Grade.WRONG,
         state="",
         cause=f"packets are lost {path}: {attempt}, although no NetworkPolicy blocks it",
-        remedy=f"{ports}check the firewalls: steer doctor",
+        remedy=advise(f"{ports}check the firewalls", "steer doctor"),
     )

@@ -9,7 +9,7 @@ from typing import Any, Final
 from control import views
 from control.insight.why import capacity, claims, configuration, containers, lookups, placement, podnetwork, rejections
 from control.insight.why.explanation import Explanation, Grade, by_severity, finding_of, label, several, warnings
-from control.insight.why.fixes import Fix, fix_container, in_namespace
+from control.insight.why.fixes import Fix, advise, fix_container, in_namespace
 from control.insight.why.missing import created_since, missing, origin_in
 from control.insight.why.view import View
 from steersman import quantity
@@ -172,7 +172,7 @@ def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
         grade=Grade.WRONG,
         state="is marked as not ready",
         cause=f"its node {name} has sent no heartbeat{since}",
-        remedy=f"restore the node, or delete it: steer delete node {name}",
+        remedy=advise("restore the node, or delete it", "steer delete node {}", name),
         findings=(Finding(text=ready.message),),
     )
 
@@ -202,7 +202,7 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
             grade=Grade.WRONG,
             state="cannot start",
             cause=f"its node can't create the pod sandbox: {sandbox.message.partition(': ')[2] or sandbox.message}",
-            remedy=f"fix that, or check the node: steer why node/{pod.spec.node_name}",
+            remedy=advise("fix that, or check the node", "steer why node/{}", pod.spec.node_name),
             findings=(finding_of(sandbox),),
         )
     if not is_running and (rejection := rejections.delayed(pod, events, workload)):
@@ -230,7 +230,7 @@ def _not_ready(view: View, pod: Pod, workload: str) -> Explanation:
             grade=Grade.WRONG,
             state="is not ready",
             cause=f"pod {pod.name} has not become ready in {age}, for an unknown reason",
-            remedy=f"read its events: steer describe pod {pod.name}",
+            remedy=advise("read its events", "steer describe pod {}", pod.name, namespace=pod.namespace),
             findings=(ruled_out, *warnings(view, pod)),
             undecided=True,
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from control.insight.why.fixes import Reason, advise
 from steersman_common.images.errors import Cause, cause_in
 from steersman_common.images.reference import ImageNameError, parse
 
@@ -12,7 +13,7 @@ OLD_UNREACHABLE: Final = "Cannot connect to host"  # what agents of earlier vers
 _PLATFORM: Final = re.compile(rf"{Cause.PLATFORM.value} (\S+) in manifest: (.*)")
 
 
-def pull_advice(message: str, image: str, node: str, hint: str = "") -> tuple[str, str] | None:
+def pull_advice(message: str, image: str, node: str, hint: str = "") -> Reason | None:
     """The cause and the remedy for a node's error message, or None if the message names no known cause.
 
     `hint` suggests a similar name.
@@ -21,18 +22,21 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> tuple[st
         registry = parse(image).domain
     except ImageNameError:
         return None
-    copy = f"steer image pull {image}"
     hosts = f"/etc/containerd/certs.d/{registry}"
     match Cause.UNREACHABLE if OLD_UNREACHABLE in message else cause_in(message):
         case Cause.OFFLINE:
             return (
                 f"the lab is offline, and the cluster has no image {image}{hint}",
-                f"load the image from a file with `steer image load`, or copy it into the cluster: {copy}",
+                advise(
+                    "load the image from a file with `steer image load`, or copy it into the cluster",
+                    "steer image pull {}",
+                    image,
+                ),
             )
         case Cause.CLUSTER:
             return (
                 f"node {node} gets no response from the cluster's built-in registry, which is tried before {registry}",
-                "check the members, and that nodes can reach their HTTPS port (6443): steer cluster status",
+                advise("check the members, and that nodes can reach their HTTPS port (6443)", "steer cluster status"),
             )
         case Cause.PROXY:
             return (
@@ -42,7 +46,11 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> tuple[st
         case Cause.DNS:
             return (
                 f"node {node} can't resolve a host name that it needs for image {image}",
-                f"check the registry's name, the node's DNS servers and its HTTPS_PROXY, or copy the image: {copy}",
+                advise(
+                    "check the registry's name, the node's DNS servers and its HTTPS_PROXY, or copy the image",
+                    "steer image pull {}",
+                    image,
+                ),
             )
         case Cause.UNKNOWN_CA:
             return (
@@ -68,9 +76,11 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> tuple[st
         case Cause.UNREACHABLE:
             return (
                 f"node {node} can't reach the registry of {image}",
-                (
+                advise(
                     "check the registry's name and port and the node's network and firewall, set HTTPS_PROXY if it needs"
-                    f" a proxy, or copy the image: {copy}"
+                    " a proxy, or copy the image",
+                    "steer image pull {}",
+                    image,
                 ),
             )
         case Cause.RATE_LIMIT:

@@ -12,11 +12,11 @@ from typing import Any, Final
 
 from control.insight.why import permissions, services
 from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.fixes import Reason, advise
 from control.insight.why.view import View
 from steersman import quantity
 
 Document = dict[str, Any]
-Reason = tuple[str, str]  # cause, remedy
 Explainer = Callable[[View, str, "re.Match[str]"], Reason]
 WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
 _NO_ACCOUNT: Final = re.compile(r"error looking up service account (?P<account>[^:\s]+)")
@@ -82,7 +82,9 @@ def _quota_exceeded(_view: View, namespace: str, match: re.Match[str]) -> Reason
     return (
         f"ResourceQuota {match['quota']} in namespace {namespace} is exceeded: requested {match['asked']}, used "
         f"{match['used']}, limit {match['most']}"
-    ), f"delete objects, request less, or raise the quota: steer edit quota/{match['quota']}"
+    ), advise(
+        "delete objects, request less, or raise the quota", "steer edit quota/{}", match["quota"], namespace=namespace
+    )
 
 
 def _quota_needs_resources(_view: View, namespace: str, match: re.Match[str]) -> Reason:
@@ -96,7 +98,7 @@ def _missing_account(view: View, _namespace: str, match: re.Match[str]) -> Reaso
     existing_names = [account["metadata"]["name"] for account in view.list("ServiceAccount", namespace)]
     return (
         f"service account {name} does not exist in namespace {namespace} (existing accounts: {listed(existing_names)})",
-        (f"create it: steer create serviceaccount {name} -n {namespace}"),
+        (advise("create it", "steer create serviceaccount {}", name, namespace=namespace)),
     )
 
 

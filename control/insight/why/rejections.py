@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from control.insight.why.explanation import Explanation, Grade, as_clause, finding_of, warnings
-from control.insight.why.fixes import Fix, Reason, Remedy
+from control.insight.why.fixes import Fix, Reason, Remedy, advise
 from control.insight.why.view import View
 from steersman.types import Event, Pod
 
@@ -50,7 +50,7 @@ def _reason(pod: Pod, message: str, workload: str) -> Reason:
         "OutOf": Fix("lower the request, or remove nodeName", workload),
     }
     matching = (remedy for reason, remedy in remedies.items() if pod.status.reason.startswith(reason))
-    return as_clause(message), next(matching, node and f"check the node: steer why node/{node}")
+    return as_clause(message), next(matching, node and advise("check the node", "steer why node/{}", node))
 
 
 def _eviction_remedy(message: str, workload: str) -> str:

@@ -9,6 +9,7 @@ from urllib.parse import urljoin
 
 from control.insight.why import certificates
 from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.fixes import Remedy, advise
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -55,7 +56,7 @@ class Request:
             self.steps.append(Finding(text=f"port {self.url.port}: the proxy listens on {listed(listening)}"))
         if closed:
             node, routing = next(iter(closed.items()))
-            check = f"if this persists, check the node: steer why node/{node}"
+            check = advise("if this persists, check the node", "steer why node/{}", node)
             yield Explanation(
                 grade=Grade.WRONG if routing.port_taken else Grade.WAITING,
                 state=f"{UNREACHABLE} at {listed(closed)}" if listening else UNREACHABLE,
@@ -149,7 +150,7 @@ def judge(url: Url, route: Route, response: Response) -> Explanation | None:
     application = f"the application behind Service {services}"
     logs = "check the application's log"
 
-    def fault(cause: str, remedy: str = "", grade: Grade = Grade.WRONG) -> Explanation:
+    def fault(cause: str, remedy: Remedy = "", grade: Grade = Grade.WRONG) -> Explanation:
         return Explanation(grade=grade, state=f"returns {status}" if status else "fails", cause=cause, remedy=remedy)
 
     if response.timed_out:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from control.insight.why import pods
 from control.insight.why.explanation import Explanation, Grade, listed
-from control.insight.why.fixes import Fix, Reason
+from control.insight.why.fixes import Fix, Reason, advise
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -59,10 +59,10 @@ def _failure(view: View, client: Pod, reply: Resolution) -> Reason:
             return f"the pod's search domains lead to {listed(reply.addresses)} first", use_full_name
         case Lookup.NO_RESPONSE:
             cause = f"the cluster's DNS server {reply.nameserver} does not respond on node {node}"
-            return cause, f"check the node: steer why node/{node}"
+            return cause, advise("check the node", "steer why node/{}", node)
         case Lookup.NO_RECORD:
             cause = f"the DNS server on node {node} has no record for {reply.full_name}"
-            return cause, f"if the Service was not created just now, check the node: steer why node/{node}"
+            return cause, advise("if the Service was not created just now, check the node", "steer why node/{}", node)
     effect = f"uses the nameserver {reply.nameserver} instead of the cluster's"
     alternative = ""
     if reply.lookup is Lookup.FULL_NAME_ONLY:

@@ -13,7 +13,7 @@ from control.controllers.network.endpoints import API
 from control.controllers.network.endpointslice import MANAGED_BY_LABEL
 from control.insight.why import connections, listeners, loadbalancers, podnetwork, pods, spelling
 from control.insight.why.explanation import Explanation, Grade, label, listed, several
-from control.insight.why.fixes import fix_spec
+from control.insight.why.fixes import advise, fix_spec
 from control.insight.why.inspector import Unchecked
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -21,6 +21,7 @@ from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Pod, Service
 from steersman.types.core import ServicePort
 from steersman_common.ipfamilies import IPV6, Family, families_of
+from steersman_common.shell import shell_command
 
 UNREACHABLE: Final = "is unreachable"
 WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
@@ -60,7 +61,7 @@ def examine(view: View, service: Service, only_port: str = "") -> Iterator[Expla
     backends = {} if service.headless or faults else view.nodes.backends(service, ready[0].spec.node_name)
     if unrouted := _unrouted(ports, backends):
         cause = f"node {ready[0].spec.node_name} has no endpoint for its port {unrouted.port} yet"
-        remedy = "if this persists, check the control plane: steer cluster status"
+        remedy = advise("if this persists, check the control plane", "steer cluster status")
         yield Explanation(grade=Grade.WAITING, state=UNREACHABLE, cause=cause, remedy=remedy)
         return
     verb = "routes to" if isinstance(backends, dict) and backends else "selects"
@@ -216,7 +217,9 @@ def _without_selector(view: View, service: Service, ports: Sequence[ServicePort]
         grade=Grade.WRONG,
         state=UNREACHABLE,
         cause="it has no selector and no endpoints",
-        remedy=f"set a selector: steer set selector service {service.name} KEY=VALUE -n {service.namespace}",
+        remedy=advise(
+            "set a selector", "steer set selector service {} KEY=VALUE", service.name, namespace=service.namespace
+        ),
     )
 
 
@@ -224,7 +227,7 @@ def _built_in(view: View, service: Service, ports: Sequence[ServicePort], count:
     """Explain a Service in front of the members, or of the nodes' proxies."""
     backends = view.nodes.backends(service)
     if not count or _unrouted(ports, backends):
-        cause, remedy = "it has no ready endpoint", "check the members and nodes: steer cluster status"
+        cause, remedy = "it has no ready endpoint", advise("check the members and nodes", "steer cluster status")
         return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=cause, remedy=remedy)
     return Explanation(
         grade=Grade.FINE,
@@ -244,16 +247,15 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
             template = workload["spec"].get("template", {}).get("metadata", {}).get("labels") or {}
             if selector.matches(template):
                 name = workload["metadata"]["name"]
-                command = f"steer why {label(kind, name)} -n {service.namespace}"
                 replicas = workload["spec"].get("replicas", 1)
                 workload_cause = (
                     f"{kind} {name}, which creates the pods with the labels {text}, "
                     f"{'is scaled to 0' if replicas == 0 else 'has no running pods'}"
                 )
                 remedy = (
-                    f"scale it up: steer scale {label(kind, name)} --replicas 1 -n {service.namespace}"
+                    advise("scale it up", "steer scale {} --replicas 1", label(kind, name), namespace=service.namespace)
                     if replicas == 0
-                    else f"find out why: {command}"
+                    else advise("find out why", "steer why {}", label(kind, name), namespace=service.namespace)
                 )
                 return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=workload_cause, remedy=remedy)
     candidates = _candidates(view.list(Pod, service.namespace), match_labels)
@@ -265,7 +267,7 @@ def _no_matching_pods(view: View, service: Service) -> Explanation:
     ]
     if len(similar) == 1:
         ((pod_labels, similar_pod),) = similar
-        command = f"steer set selector service {service.name} {pod_labels} -n {service.namespace}"
+        command = shell_command("steer set selector service {} {}", service.name, pod_labels)
         return Explanation(
             grade=Grade.WRONG,
             state=UNREACHABLE,

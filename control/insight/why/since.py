@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from control.insight.why.explanation import Explanation, Grade, several
+from control.insight.why.fixes import advise
 from control.insight.why.story import finding, is_person, writer
 from control.insight.why.view import View
 from control.registry import Resource
@@ -45,7 +46,7 @@ def examine(view: View, resource: Resource, document: Document, revision: int) -
             grade=Grade.WRONG,
             state=f"has been unhealthy for {view.age(failure[1])}",
             cause=f"{'shortly before' if suspect.revision < failure[0] else 'at that time'}, {suspect.text}",
-            remedy=f"revert that change: steer undo {suspect.revision}",
+            remedy=advise("revert that change", "steer undo {}", suspect.revision),
             findings=changes[:MAX_CHANGES],
         )
     if changes:

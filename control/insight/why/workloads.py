@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from control.insight.why import podnetwork, pods, refusals
 from control.insight.why.explanation import Explanation, Grade, by_severity, label, listed, several, warnings
-from control.insight.why.fixes import Fix, fix_spec
+from control.insight.why.fixes import Fix, advise, fix_spec
 from control.insight.why.story import fields, finding, is_person
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -25,6 +25,7 @@ from steersman.types import (
 )
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.meta import Condition
+from steersman_common.shell import shell_command
 
 Replicated = Deployment | ReplicaSet | ReplicationController | StatefulSet
 FAILED_CREATE: Final = "FailedCreate"
@@ -47,7 +48,7 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
                 "resume it",
                 target,
                 {"spec": {"paused": False}},
-                command=f"steer rollout resume {target}",
+                command=shell_command("steer rollout resume {}", target),
                 operational=True,
             ),
         )
@@ -131,7 +132,7 @@ def _not_rolled_out(workload: StatefulSet, members: Sequence[Pod]) -> Iterator[E
     first = workload.spec.ordinals.start
     below_partition = [pod.name for pod in old if int(pod.name.rpartition("-")[2]) < first + partition]
     if old and strategy.type == "OnDelete":
-        yield _on_delete(old[0].name, len(old))
+        yield _on_delete(old[0], len(old))
     elif below_partition:
         yield Explanation(
             grade=Grade.WAITING if len(below_partition) < len(members) else Grade.DEGRADED,
@@ -145,12 +146,12 @@ def _not_rolled_out(workload: StatefulSet, members: Sequence[Pod]) -> Iterator[E
         )
 
 
-def _on_delete(pod: str, count: int) -> Explanation:
+def _on_delete(pod: Pod, count: int) -> Explanation:
     return Explanation(
         grade=Grade.DEGRADED,
         state=f"keeps {several(count, 'pod')} at the old template",
         cause="its updateStrategy is OnDelete",
-        remedy=f"delete the pods one at a time: steer delete pod {pod}",
+        remedy=advise("delete the pods one at a time", "steer delete pod {}", pod.name, namespace=pod.namespace),
     )
 
 
@@ -180,7 +181,12 @@ def _scaled_to_zero(view: View, workload: Replicated) -> Explanation:
         grade=Grade.PAST,
         state="runs no pods",
         cause=f"it is scaled to 0{hint}",
-        remedy=f"scale it up: steer scale {label(workload.KIND, workload.name)} --replicas 1",
+        remedy=advise(
+            "scale it up",
+            "steer scale {} --replicas 1",
+            label(workload.KIND, workload.name),
+            namespace=workload.namespace,
+        ),
         findings=(changed,) if changed is not None else (),
     )
 
@@ -257,7 +263,7 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
         and status.updated_number_scheduled < len(workload_pods)
     ):
         oldest = min(workload_pods, key=lambda pod: pod.metadata.creation_timestamp)
-        yield _on_delete(oldest.name, len(workload_pods) - status.updated_number_scheduled)
+        yield _on_delete(oldest, len(workload_pods) - status.updated_number_scheduled)
     if ready_pod_problem := pods.worst_of_ready(view, workload_pods, state):
         yield ready_pod_problem
     problem = pods.worst_of_unready(view, workload_pods)

@@ -59,7 +59,7 @@ export function releaseActions({ name, namespace, status, revisions }) {
       parameters: { name, namespace, revision: preferred.labels.version },
       fields: { revision: { label: 'Revision', options } },
       caveat:
-        "This runs the chart's rollback hooks, and deletes the objects that the revision does not have. Data in volumes is not rolled back.",
+        "This runs the chart's rollback hooks, and deletes the objects that the revision does not have. Data in claims is not rolled back. Pods that are replaced lose the files in their containers and emptyDir volumes.",
     },
     status !== 'uninstalled' && {
       verb: 'Uninstall',
@@ -69,7 +69,7 @@ export function releaseActions({ name, namespace, status, revisions }) {
       dangerous: true,
       typed: name,
       caveat:
-        "This deletes the release's objects, including the claims in its chart. Roll back recreates the objects, but not their data.",
+        "This deletes the release's objects, including the claims in its chart and the files in its pods' emptyDir volumes. Roll back recreates the objects, but not their data.",
     },
   ]
 }
@@ -127,7 +127,13 @@ export function volumeActions({ name: volume, claim: key, status }) {
       ...common,
       verb: 'Restore',
       command: 'restore-volume',
-      fields: { namespace: { label: 'Namespace' }, claim: { label: 'Claim' } },
+      // An administrator's explicit namespace hands the data over. Other users need it only to find the volume.
+      parameters: { volume, claim, namespace: store.live.of.pods.limited ? common.parameters.namespace : '' },
+      fields: {
+        namespace: { label: 'Namespace', hint: "Empty uses the volume's own", optional: true },
+        claim: { label: 'Claim' },
+      },
+      caveat: 'If you enter a namespace, its users get the data, even if it comes from an earlier namespace of the same name.',
     },
     status === 'Trashed' && {
       ...common,

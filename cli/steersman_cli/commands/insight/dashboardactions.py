@@ -29,6 +29,7 @@ from steersman_cli.compose._removal import Remover
 from steersman_cli.framework.errors import with_context
 from steersman_cli.framework.manifests import parse_manifests
 from steersman_cli.framework.session import Document, Session, label_of
+from steersman_common.shell import shell_command
 
 DRAIN_TIMEOUT_S: Final = 120.0  # a browser waits for the answer; a drain that takes longer can be repeated
 COMPOSE_TIMEOUT_S: Final = 120.0  # a browser waits for this answer too, and the action can be repeated
@@ -101,7 +102,9 @@ class Compose(_Action, frozen=True, tag="compose"):
                 if service.is_stopped:
                     await remover.resume(service)
                 elif service.kind == "jobs" and all(container.pod.finished for container in service.containers):
-                    messages.append(f"service {name} has exited: run it again with `steer compose start {name}`")
+                    messages.append(
+                        f"service {name} has exited: run it again with `{shell_command('steer compose start {}', name)}`"
+                    )
         return [message for message in messages if not message.endswith(" removed")]
 
 

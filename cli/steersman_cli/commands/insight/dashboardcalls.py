@@ -30,6 +30,7 @@ from steersman_cli.commands.insight.whatif import forecast_rows
 from steersman_cli.framework.errors import message_of
 from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.session import Document, Session
+from steersman_common.shell import shell_command
 
 LIST_TIMEOUT_S: Final = 60.0  # a backup repository can be slow
 MAX_RUNS: Final = 8  # commands that are running, or whose output is kept
@@ -158,7 +159,9 @@ class DashboardCalls:
             async with asyncio.timeout(LIST_TIMEOUT_S):
                 output, errors = await process.communicate()
         except TimeoutError:
-            raise ApiError("Timeout", f"`steer {listing.what} list` did not finish in {LIST_TIMEOUT_S:g} s") from None
+            raise ApiError(
+                "Timeout", f"`{shell_command('steer {} list', listing.what)}` did not finish in {LIST_TIMEOUT_S:g} s"
+            ) from None
         finally:
             if process.returncode is None:
                 process.kill()

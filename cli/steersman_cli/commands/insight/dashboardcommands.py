@@ -7,7 +7,6 @@ files nor other credentials. Each command runs in a process of its own, without 
 from __future__ import annotations
 
 import asyncio
-import shlex
 import signal
 import sys
 from asyncio.subprocess import DEVNULL, PIPE, Process
@@ -17,6 +16,7 @@ from typing import Any, Final
 
 from steersman.errors import bad_request
 from steersman_cli.framework.session import Session
+from steersman_common.shell import shell_join
 
 # Command templates. The parameter of a positional argument is required. A flag is left out if its parameter is empty.
 COMMANDS: Final = {
@@ -60,7 +60,7 @@ def arguments_of(command: str, parameters: Mapping[str, str]) -> list[str]:
 
 
 def command_line(arguments: Sequence[str]) -> str:
-    return shlex.join(["steer", *arguments])
+    return shell_join(["steer", *arguments])
 
 
 async def start_steer(session: Session, arguments: Sequence[str]) -> Process:

@@ -17,6 +17,7 @@ from steersman_cli.framework.onechange import CommandTransport
 from steersman_cli.framework.output import aligned, print_line, print_warnings
 from steersman_cli.framework.session import Document, Session, label_of
 from steersman_common import valuetraps
+from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
 RESTART_NEEDED: Final = "Running pods keep the old value until you restart them:"
@@ -32,7 +33,8 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
         print_line(f"  {printable(line)}")
     if patch.recreate:
         click.echo(
-            f"  The {target.kind} is deleted, and runs again from the start. Its logs and temporary files are lost."
+            f"  The {target.kind} is deleted, and runs again from the start. "
+            "Its logs and the files in its containers and emptyDir volumes are lost."
         )
     click.secho("Forecast:", bold=True)
     for line in session.run(lambda client: _forecast(client, patch)):
@@ -46,8 +48,10 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
         undo: list[str] = []
 
         def deleted() -> None:
-            undo.append(f"steer wait {_label(patch)} --for delete --timeout 10m -n {target.namespace}")
-            undo.append(f"steer undo {transport.first_revision}")
+            undo.append(
+                shell_command("steer wait {} --for delete --timeout 10m", _label(patch), namespace=target.namespace)
+            )
+            undo.append(shell_command("steer undo {}", transport.first_revision))
             transport.first_revision = 0  # start a second change, because undo cannot revert a replacement in one step
             click.echo(f"Waiting for {_label(patch)} to stop. If this fails, run: {undo[-1]}", err=True)
 
@@ -55,7 +59,9 @@ def confirm_and_apply(session: Session, patch: Patch, *, yes: bool) -> None:
         click.echo(f"{_label(patch)} {'recreated' if patch.recreate else 'patched'}")
         if patch.next_steps:
             click.echo("\n  ".join([RESTART_NEEDED, *map(printable, patch.next_steps)]))
-        click.echo("To undo this change:\n  " + " && ".join([f"steer undo {transport.first_revision}", *undo]))
+        click.echo(
+            "To undo this change:\n  " + " && ".join([shell_command("steer undo {}", transport.first_revision), *undo])
+        )
 
     session.run(apply)
 

@@ -181,11 +181,12 @@ def forecast_rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
                 lost = "will not be replaced" if effect == "removed" and thing.kind == "Pod" else ""
                 yield [effect, name(thing), "; ".join(filter(None, (_nodes_text("on", [thing]), thing.reason, lost)))]
         for pods in _by_workload(things):
-            yield [effect, _pods(pods, namespace), _nodes_text("on", pods)]
+            yield [effect, _pods(pods, namespace), _with_reasons(_nodes_text("on", pods), pods)]
     moves = {(move.new.namespace, move.new.name): move.old for move in forecast.moved}
     for pods in _by_workload(move.new for move in forecast.moved):
         old = [moves[pod.namespace, pod.name] for pod in pods]
-        yield ["replaced", _pods(pods, namespace), f"{_nodes_text('on', old)} by new pods {_nodes_text('on', pods)}"]
+        nodes = f"{_nodes_text('on', old)} by new pods {_nodes_text('on', pods)}"
+        yield ["replaced", _pods(pods, namespace), _with_reasons(nodes, old)]
     for effect, things in (("pending", forecast.pending), ("not ready", forecast.unready)):
         for thing in things:
             if not thing.workload:
@@ -195,6 +196,10 @@ def forecast_rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
                 yield [effect, _pods([pod for pod in pods if pod.reason == reason], namespace), reason]
     for thing in forecast.endangered:
         yield ["at risk", name(thing), thing.reason]
+
+
+def _with_reasons(details: str, pods: Iterable[Thing]) -> str:
+    return "; ".join(filter(None, (details, *dict.fromkeys(pod.reason for pod in pods))))
 
 
 def _by_workload(things: Iterable[Thing]) -> Iterable[list[Thing]]:

@@ -31,6 +31,7 @@ from steersman_cli.framework.manifests import files_option, read_manifests, recu
 from steersman_cli.framework.output import aligned, format_option, print_line
 from steersman_cli.framework.session import Session, Target, namespace_for, single_target, targets
 from steersman_common.durations import human_duration
+from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
 COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}
@@ -245,10 +246,10 @@ def _print(answer: Answer, lines: Sequence[str]) -> None:
     elif answer.problem and (answer.cause or answer.fix) and (findings or lines):
         click.echo("\nEvidence:")
     if lines and answer.log is not None:
-        log_args = f"{answer.log.pod} -c {answer.log.container}{' --previous' if answer.log.previous else ''}"
-        log_args += f" -n {answer.object.namespace}"
+        template = "steer logs {} -c {} --previous" if answer.log.previous else "steer logs {} -c {}"
+        read_log = shell_command(template, answer.log.pod, answer.log.container, namespace=answer.object.namespace)
         log_findings = tuple(Finding(text=line) for line in lines)
-        findings.insert(0, Finding(text=f"last log lines (steer logs {log_args}):", findings=log_findings))
+        findings.insert(0, Finding(text=f"last log lines ({read_log}):", findings=log_findings))
     for line in tree(findings, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
         print_line(line)
     if answer.state == "unknown":

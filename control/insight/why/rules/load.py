@@ -11,7 +11,7 @@ from itertools import pairwise
 from typing import Final
 
 from control.insight.why import lookups
-from control.insight.why.fixes import Reason
+from control.insight.why.fixes import Reason, advise
 from control.insight.why.limits import raise_limit
 from control.insight.why.rules.ruleset import PodContainer, RuleSet
 from steersman.types import Pod
@@ -117,7 +117,7 @@ def flapping_readiness(container: PodContainer) -> Reason | None:
     cause = f"the readiness probe of {container} made it unready {flaps} times in {FLAP_WINDOW_S // 60} minutes"
     if probe.failure_threshold == 1:
         return cause, container.fix("raise the probe's failureThreshold to 3", readinessProbe={"failureThreshold": 3})
-    return cause, f"read the probe's failures: steer describe pod {pod.name}"
+    return cause, advise("read the probe's failures", "steer describe pod {}", pod.name, namespace=pod.namespace)
 
 
 @node_rules.add("may lose new connections")
