@@ -35,6 +35,7 @@ VAGRANT_HOME: Final = Path("/home/vagrant")
 NETWORKD_FILE: Final = "systemd/networkd.conf.d/steersman.conf"
 NETWORKD_LINKS_FILE: Final = "systemd/network/00-steersman.network"
 NETWORK_MANAGER_FILE: Final = "NetworkManager/conf.d/steersman.conf"
+NEEDRESTART_FILE: Final = "needrestart/conf.d/steersman.conf"
 KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
 CA_BUNDLES: Final = (Path("/etc/ssl/certs/ca-certificates.crt"), Path("/etc/pki/tls/certs/ca-bundle.crt"))
@@ -89,6 +90,7 @@ def update(host: Host, *, runs_pods: bool) -> None:
     _configure_clock_timer(host)
     if runs_pods:
         _configure_network_managers(host)
+        _configure_needrestart(host)
 
 
 def files(host: Host) -> list[Path]:
@@ -151,6 +153,13 @@ def _configure_network_managers(host: Host) -> None:
                 host.restarted(unit)
             except InstallError as error:
                 host.warn(f"{unit} may change the pods' interfaces until you restart it: {error}")
+
+
+def _configure_needrestart(host: Host) -> None:
+    """Keep library updates from restarting the pods, also if needrestart is installed later or after a rollback."""
+    path = host.layout.units.parent.parent / NEEDRESTART_FILE
+    host.directory(path.parent)
+    host.write(path, (FILES / "needrestart.conf").read_text())
 
 
 def _needs_clock_timer() -> bool:

@@ -96,8 +96,9 @@ if tables=$(nft list tables 2>/dev/null); then # a control host may have no nfta
 fi
 [ ! -e "$etc/firewall" ] || sh "$etc/firewall" >/dev/null || true # closes the ports that the installer opened
 
-rm -f /etc/modules-load.d/steersman.conf /etc/sysctl.d/90-steersman.conf /etc/chrony/conf.d/steersman.conf \
+rm -f /etc/modules-load.d/steersman.conf /etc/sysctl.d/90-steersman.conf /etc/chrony/conf.d/steersman.conf /etc/needrestart/conf.d/steersman.conf \
   /etc/NetworkManager/conf.d/steersman.conf /etc/systemd/network/00-steersman.network /etc/systemd/networkd.conf.d/steersman.conf
+[ -e /etc/needrestart/needrestart.conf ] || rmdir /etc/needrestart/conf.d /etc/needrestart 2>/dev/null || true
 # These directories may be disks of their own, and DATA also holds the labs of this machine.
 [ "$volumes" = keep-volumes ] && volumes= || volumes=$data/volumes
 for directory in "$data"/control "$data"/control.before-* "$data"/node "$volumes"; do

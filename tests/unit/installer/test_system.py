@@ -1,6 +1,7 @@
 """The clock timer and optional packages are installed only where they are needed and safe."""
 
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -67,3 +68,16 @@ def test_igzip_is_installed_only_for_a_containerd_that_uses_it(monkeypatch, vers
     monkeypatch.setattr(system.debian, "install", lambda *words: arguments.extend(words))
     system._install_igzip(Host(Layout()))
     assert arguments == expected
+
+
+@pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's configuration is Perl")
+def test_needrestart_spares_the_pods_and_keeps_the_hosts_own_exemptions(tmp_path):
+    host = Host(Layout(units=tmp_path / "systemd/system", run=tmp_path / "run"))
+    system._configure_needrestart(host)
+    script = """
+        use strict; my %nrconf = (blacklist_rc => [qr(^own)]); eval join "", <STDIN>; die $@ if $@;
+        for my $unit (@ARGV) { print "$unit " if grep { $unit =~ $_ } @{$nrconf{blacklist_rc}} }
+    """
+    units = ("own.service", "steersman-pods.service", "steersman-node.service")
+    settings = (tmp_path / "needrestart/conf.d/steersman.conf").read_text()
+    assert subprocess.check_output(["perl", "-e", script, *units], input=settings, text=True).split() == [*units[:2]]
