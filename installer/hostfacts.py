@@ -80,7 +80,8 @@ def other_owner(address: str, links: list[dict[str, str]]) -> str:
     ):
         return ""
     mac, target = bytes.fromhex(own_link["mac"].replace(":", "")), socket.inet_aton(address)
-    own_macs = {link["mac"] for link in links}  # a second interface on the same network answers too
+    # A second interface on the same network answers too, even if it has no address.
+    own_macs = {link.get("address") for link in json.loads(_output("ip", "-json", "link") or "[]")}
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0806)) as wire:
         # A probe has no sender's address, so it changes no neighbour's tables.
         probe = struct.pack("!HHBBH6s4s6s4s", 1, 0x0800, 6, 4, 1, mac, bytes(4), bytes(6), target)

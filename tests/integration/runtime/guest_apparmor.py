@@ -9,13 +9,14 @@ import pytest
 
 from node.runtime.interface import Exited, RuntimeFailure, Security
 from node.runtime.oci import apparmor
+from tests.units import as_installed_agent
 
 DEFAULT = Security(apparmor="RuntimeDefault")
 CURRENT = ("cat", "/proc/self/attr/current")
 
 
 def load(profile: str, action: str = "--replace") -> None:
-    subprocess.run(["apparmor_parser", action, "--skip-cache"], input=profile, text=True, check=True)
+    subprocess.run(as_installed_agent("apparmor_parser", action, "--skip-cache"), input=profile, text=True, check=True)
 
 
 def run_under(label: str, script: str) -> str:
