@@ -30,7 +30,7 @@ from control.config import (
 )
 from control.ingress.acme import settings as acme_settings
 from control.member import offline
-from control.member.clock import SteadyClock
+from control.member.clock import CREDENTIALS_JUMP_AFTER_S, SteadyClock
 from control.member.pki import pki
 from control.profile import DEFAULT, PROFILES
 from control.store.encryption import DEFAULT_RESOURCES
@@ -503,7 +503,8 @@ async def _run(config: MemberConfig) -> int:
             joining.cancel()
             return 0
         clock = SteadyClock(SystemClock())
-        member = Member(joining.result(), clock, SystemEntropy())
+        credentials_clock = SteadyClock(SystemClock(), "credentials", CREDENTIALS_JUMP_AFTER_S)
+        member = Member(joining.result(), clock, SystemEntropy(), credentials_clock)
         clock.register_metrics(member.registry)
         starting = asyncio.ensure_future(member.start())
         await asyncio.wait((starting, stopping), return_when=asyncio.FIRST_COMPLETED)

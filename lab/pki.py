@@ -71,7 +71,7 @@ def renew_host(topology: Topology, host: Host) -> None:
 
 
 def _is_due(certificate: Path) -> bool:
-    return certificate.exists() and certificates.is_past_half(certificate.read_bytes(), SystemClock())
+    return certificate.exists() and certificates.needs_renewal(certificate.read_bytes(), SystemClock())
 
 
 def _write(certificate: Path, pair: CertificatePair) -> None:

@@ -115,7 +115,7 @@ class Parts:
         self.leader = LeaderCalls(self.control)
         self.image_tracker = TrackerClient(self.control.send, self.clock)
         self.control.on_image_source = self.image_tracker.answered
-        self.tokens = ServiceAccountTokens(self.leader.account_token, self.config.pods_dir, self.clock)
+        self.tokens = ServiceAccountTokens(self.leader.account_token, self.config.pods_dir, self.control.cluster_clock)
 
     def _build_network(self, make_network: MakeNetwork) -> None:
         """The pod network, Envoy and the mesh."""
@@ -127,7 +127,7 @@ class Parts:
             self.leader,
             self.events,
             self.status_changed,
-            self.clock,
+            self.control.cluster_clock,
             self.sleep,
         )
 

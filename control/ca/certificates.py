@@ -25,6 +25,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from control.identity import MEMBER_PREFIX, MEMBERS, NODE_PREFIX, NODES
+from steersman._validity import Validity
+from steersman._wallclock import MAX_SKEW
 from steersman.clock import Clock
 
 DAY = dt.timedelta(days=1)
@@ -35,7 +37,7 @@ MESH_LIFE: Final = DAY  # agents renew at half of the lifetime
 # The kubelet API's certificate cannot be revoked. Agents renew it at half of its lifetime.
 SERVING_LIFE: Final = DAY
 NODE_LIFE: Final = 7 * DAY  # agents renew at half of the lifetime, or after expiry (`node_keys`)
-BACKDATED: Final = dt.timedelta(minutes=5)  # clocks of hosts may differ by that much
+BACKDATED: Final = MAX_SKEW
 RSA_MIN_BITS: Final = 2048
 CSR_LIMIT: Final = 16 << 10  # maximum bytes in a signing request; an RSA-4096 request has 2 KiB
 NAME_LIMIT: Final = 64  # maximum characters in a common name (X.520 ub-common-name)
@@ -57,6 +59,7 @@ class CertificateAuthority:
     """Signs certificates. Holds the CA's private key in memory.
 
     Attributes:
+        clock: dates the certificates. Revocations must use the same clock.
         trusted: the CA's certificate, or two during a rotation (`control.ca.rotation`).
         signer_pem: the certificate of the CA that signs.
         certificate_pem: all trusted certificates, the signer's first.
@@ -66,7 +69,7 @@ class CertificateAuthority:
 
     def __init__(self, certificate_pem: bytes, key_pem: bytes, clock: Clock) -> None:
         """Load a CA from its certificate and key. Raises CertificateError if they are invalid or do not match."""
-        self._clock = clock
+        self.clock = clock
         load_certificate(certificate_pem, "the CA's certificate")
         trusted = {pem: load_certificate(pem, "the CA's certificate") for pem in pem_blocks(certificate_pem)}
         self._key = _load_key(key_pem, "the CA's key")
@@ -216,7 +219,7 @@ class CertificateAuthority:
         self, subject: x509.Name, key: ec.EllipticCurvePublicKey | rsa.RSAPublicKey, life: dt.timedelta
     ) -> x509.CertificateBuilder:
         """The fields common to all non-CA certificates, to be completed and signed."""
-        now = self._clock.now()
+        now = self.clock.now()
         if now >= self._certificate.not_valid_after_utc:
             raise CertificateError(
                 f"the cluster CA expired on {self._certificate.not_valid_after_utc:%Y-%m-%d}, and the time on this "
@@ -364,11 +367,10 @@ def load_certificate(pem: bytes, description: str) -> x509.Certificate:
         raise CertificateError(f"{description} is not a PEM-encoded certificate: {error}") from None
 
 
-def is_past_half(certificate_pem: bytes, clock: Clock) -> bool:
-    """Whether half of a certificate's lifetime has passed: time to renew it."""
+def needs_renewal(certificate_pem: bytes, clock: Clock) -> bool:
+    """Whether half of a certificate's lifetime has passed, or it is not valid yet."""
     certificate = load_certificate(certificate_pem, "the certificate")
-    start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-    return clock.now() >= start + (end - start) / 2
+    return Validity(certificate.not_valid_before_utc, certificate.not_valid_after_utc).needs_renewal(clock.now())
 
 
 def server_names(certificate_pem: bytes) -> list[str]:

@@ -19,8 +19,9 @@ from typing import Final
 import msgspec
 from cryptography import x509
 
-from control.ca.certificates import public_bytes
+from control.ca.certificates import BACKDATED, public_bytes
 from control.store.interface import Cause, Delete, Put, Store, StoreError, Txn
+from steersman._wallclock import is_future
 from steersman.clock import parse_time
 from steersman.types import Node
 
@@ -37,6 +38,7 @@ class KeyRecord(msgspec.Struct, frozen=True, rename="camel"):
         key: the fingerprint of its public key.
         joined: `not_before` of the certificate that the node got for a join token, if that is known.
         ca: the digest of the CAs that the node received with it, if that is known.
+        node_uid: the Node that renewed it, if that is known. Unlike the dates, this does not depend on a clock.
     """
 
     key: str
@@ -44,21 +46,26 @@ class KeyRecord(msgspec.Struct, frozen=True, rename="camel"):
     not_after: dt.datetime
     joined: dt.datetime | None = None
     ca: str = ""
+    node_uid: str = ""
 
 
 def fingerprint(public_key: object) -> str:
     return hashlib.sha256(public_bytes(public_key)).hexdigest()
 
 
-def refusal(record: KeyRecord | None, node: Node, certificate: x509.Certificate, key: str) -> str:
+def refusal(record: KeyRecord | None, node: Node, certificate: x509.Certificate, key: str, now: dt.datetime) -> str:
     """Return why the holder of `key` may not renew the node's expired `certificate`, or "" if it may."""
     created = parse_time(node.metadata.creation_timestamp)
     replaced = "its certificate was replaced by a newer one"
     if record is not None and record.key == key:
+        if record.node_uid and record.node_uid == node.uid:
+            return ""
         not_after = record.not_after
     elif key != fingerprint(certificate.public_key()):
         return "it does not have the private key of its certificate"
-    elif record is not None and certificate.not_valid_before_utc <= record.not_before:
+    elif record is not None and (
+        certificate.not_valid_before_utc <= record.not_before or is_future(certificate.not_valid_before_utc, now)
+    ):
         return replaced
     else:
         not_after = certificate.not_valid_after_utc
@@ -84,18 +91,26 @@ class NodeKeys:
         stored = self._store.peek(PREFIX + node)
         return msgspec.json.decode(stored.value, type=KeyRecord) if stored else None
 
-    async def issued(self, node: str, certificate: x509.Certificate, *, joined: bool = False, ca: str = "") -> None:
+    def revocation_time(self, node: str, now: dt.datetime) -> dt.datetime:
+        """Return a time that covers the node's newest certificate, even if a clock that was ahead has dated it."""
+        record = self.peek(node)
+        return max(now, record.not_before + BACKDATED) if record else now
+
+    async def issued(
+        self, node: str, certificate: x509.Certificate, *, joined: bool = False, ca: str = "", node_uid: str = ""
+    ) -> None:
         """Record a newly signed certificate.
 
         `joined` means that it was issued for a join token. A failure is only logged.
         """
-        before = self.peek(node)
+        before, start = self.peek(node), certificate.not_valid_before_utc
         record = KeyRecord(
             fingerprint(certificate.public_key()),
-            certificate.not_valid_before_utc,
+            start,
             certificate.not_valid_after_utc,
-            certificate.not_valid_before_utc if joined else before.joined if before else None,
+            start if joined else min(before.joined, start) if before and before.joined else None,
             ca,
+            node_uid,
         )
         try:
             await self._store.commit([Txn((Put(PREFIX + node, msgspec.json.encode(record)),), CAUSE)])

@@ -23,6 +23,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 from control.config import EMBEDDED, MemberConfig
 from control.registry import REGISTRY
 from control.store.interface import Store, StoreError
+from steersman._wallclock import Alarm
 from steersman.clock import Clock, parse_time
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2
@@ -84,8 +85,9 @@ class ScheduledSnapshots:
         if not self._interval_s:
             await asyncio.Event().wait()
         await self._newest()
+        alarm = Alarm(self._clock)
         while True:
-            await asyncio.sleep(min(CHECK_S, self._interval_s))
+            await alarm.wait(min(CHECK_S, self._interval_s))
             await self.save_if_due()
 
     async def _newest(self) -> SnapshotFile | None:

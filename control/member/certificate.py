@@ -1,8 +1,7 @@
-"""Renews a member's certificate at half of its lifetime, or at startup if it has expired, and exports its expiry time."""
+"""Renews a member's certificate at half of its lifetime, or when it is not valid, and exports its expiry time."""
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Callable
 from typing import Final
@@ -10,15 +9,16 @@ from typing import Final
 from prometheus_client import CollectorRegistry, Gauge
 
 from control import identity
-from control.ca.certificates import CertificateError, is_past_half, load_certificate, server_names
+from control.ca.certificates import CertificateError, load_certificate, needs_renewal, server_names
 from control.ca.files import PkiFolder, renew_member, replace_member
 from control.config import ConfigError
-from steersman.clock import Clock
+from steersman._validity import validity_of_pem
+from steersman._wallclock import Alarm
+from steersman.clock import Clock, rfc3339
 
 log = logging.getLogger("control.certificate")
 
-# The interval between checks of the certificate's age. It is short, because timers stop while a machine is suspended.
-CHECK_PERIOD_S: Final = 60.0
+CHECK_PERIOD_S: Final = 60.0  # between checks of the certificate's age
 
 
 class ServingCertificate:
@@ -48,17 +48,28 @@ class ServingCertificate:
 
         `renewed` makes the servers present the new certificate at the next handshake.
         """
-        pki = self._pki
+        pki, alarm = self._pki, Alarm(self._clock)
         while True:
             pem = pki.read(pki.certificate)
-            if is_past_half(pem, self._clock):
+            if needs_renewal(pem, self._clock) and self._is_ca_valid():
                 renew_member(pki, self._name, server_names(pem), self._clock)
                 renewed()
                 log.info("renewed the certificate of member %s", self._name)
             for label, path in (("member", pki.certificate), ("ca", pki.ca_certificate)):
                 expiry = load_certificate(pki.read(path), str(path)).not_valid_after_utc
                 self._expiry.labels(label).set(expiry.timestamp())
-            await asyncio.sleep(CHECK_PERIOD_S)
+            await alarm.wait(CHECK_PERIOD_S)
+
+    def _is_ca_valid(self) -> bool:
+        """Whether the CA is valid now. If not, the clock is probably wrong, and would replace a good certificate."""
+        validity, now = validity_of_pem(self._pki.authority(self._clock).signer_pem.decode()), self._clock.now()
+        if not validity.includes(now):
+            log.error(
+                "the cluster CA is valid from %s to %s, and the time on this host is %s: correct the clock, or "
+                "replace the CA with `steer-control pki rotate-ca`",
+                *map(rfc3339, (*validity, now)),
+            )
+        return validity.includes(now)
 
 
 def ensure_valid(pki: PkiFolder, name: str, clock: Clock) -> None:

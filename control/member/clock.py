@@ -1,14 +1,16 @@
 """A wall clock that does not jump when the machine's does.
 
-Members use the time for log entries, for certificates, and to expire tokens and history. A clock that is wrong for only
-a minute (a hypervisor, a bad time server, a typo) would compact history and delete tokens for good. After a jump, this
+Members use the time for log entries and objects, and to expire history and Jobs. A clock that is wrong for only
+a minute (a hypervisor, a bad time server, a typo) would compact history and fail Jobs for good. After a jump, this
 clock therefore logs a warning and continues at the pace of the machine's uptime. It accepts the new time only after it
 has been stable for `ACCEPT_JUMP_AFTER_S`. A mistake that is corrected before then has no effect.
 
 Gradual corrections are always followed. So is a resume from suspend, because the uptime includes the suspended time.
 
-Not detected: a clock that was wrong already when the process started. The log's times never run backwards
-(`control/store/mvcc.py`).
+Certificates and tokens have a second such clock, which accepts a jump much sooner. TLS and other hosts judge them by the
+system clock, and they can be issued again.
+
+Not detected: a clock that was wrong already when the process started. `steersman._wallclock` deals with its timestamps.
 """
 
 from __future__ import annotations
@@ -19,15 +21,15 @@ from typing import Final, Protocol
 
 from prometheus_client import CollectorRegistry, Gauge
 
+from steersman._wallclock import STEP_S
 from steersman.clock import Clock
 
 log = logging.getLogger("control.clock")
 
-STEP_S: Final = 2.0  # a harmless step, such as time daemons occasionally make
 DRIFT: Final = 0.001  # in seconds per second: twice the fastest rate at which kernels slew a clock
 CHECK_INTERVAL_S: Final = 0.05  # between reads of the system clock; hundreds of writes share one read
-# Long enough to correct a mistake. Certificates and tokens tolerate a skew of five minutes.
-ACCEPT_JUMP_AFTER_S: Final = 300.0
+ACCEPT_JUMP_AFTER_S: Final = 300.0  # long enough to correct a mistake
+CREDENTIALS_JUMP_AFTER_S: Final = 15.0  # new connections may fail for this long after a clock is corrected
 
 
 class Source(Clock, Protocol):
@@ -41,7 +43,9 @@ class Source(Clock, Protocol):
 class SteadyClock:
     """A wall clock that follows a jump of the system clock only after the new time has been stable."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Source, purpose: str = "objects", accept_after_s: float = ACCEPT_JUMP_AFTER_S) -> None:
+        self._purpose = purpose
+        self._accept_after_s = accept_after_s
         self._source = source
         self.monotonic = source.monotonic  # bound directly, because it is called a dozen times per write
         self._offset, self._checked_at = self._read_source()
@@ -74,13 +78,14 @@ class SteadyClock:
             self._follow(offset, uptime)
         elif self._pending_jump is None or abs(offset - self._pending_jump[0]) > STEP_S:
             log.warning(
-                "the system clock jumped by %+.1f s: the new time is ignored until it has been stable for %g s",
+                "the system clock jumped by %+.1f s: the new time is ignored for %s until it has been stable for %g s",
                 ahead,
-                ACCEPT_JUMP_AFTER_S,
+                self._purpose,
+                self._accept_after_s,
             )
             self._pending_jump, self.ahead = (offset, uptime), ahead
-        elif uptime - self._pending_jump[1] >= ACCEPT_JUMP_AFTER_S:
-            log.warning("accepting a clock jump of %+.1f s: the new time has been stable", ahead)
+        elif uptime - self._pending_jump[1] >= self._accept_after_s:
+            log.warning("accepting a clock jump of %+.1f s for %s: the new time has been stable", ahead, self._purpose)
             self._follow(offset, uptime)
 
     def _follow(self, offset: float, uptime: float) -> None:

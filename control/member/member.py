@@ -126,8 +126,11 @@ ANNOUNCE_EVERY_S: Final = 30.0  # how often a member makes sure that its address
 class Member:
     """A control plane member. Call `start` once, and then `stop` once."""
 
-    def __init__(self, config: MemberConfig, clock: Clock, entropy: Entropy) -> None:
+    def __init__(
+        self, config: MemberConfig, clock: Clock, entropy: Entropy, credentials_clock: Clock | None = None
+    ) -> None:
         config.check()
+        credentials_clock = credentials_clock or clock
         self.config = config
         self.clock = clock
         self.entropy = entropy
@@ -135,9 +138,9 @@ class Member:
         self._pki = PkiFolder(config.pki_dir)
         service_ip = str(ip_network(config.service_cidr)[1])
         self._certificate = ServingCertificate(
-            self._pki, config.name, clock, self.registry, service_ip, config.api_address
+            self._pki, config.name, credentials_clock, self.registry, service_ip, config.api_address
         )
-        self._authority = self._pki.authority(clock)
+        self._authority = self._pki.authority(credentials_clock)
         self._tasks: list[asyncio.Task[Any]] = []
 
         self._cipher = ValueCipher(startup.encryption_keys(self._pki, config), entropy, config.encrypt)
@@ -172,7 +175,7 @@ class Member:
         self.members = Members(self.store, lambda: self.store.raft.addresses, config.grpc_port)
         self._link = LeaderClient(self.leadership, self.members.grpc_address, self._credentials, clock, entropy)
         self._tokens = JoinTokens(self.store, clock, entropy)
-        self._authentication = authentication(self.context, config, self._tokens)
+        self._authentication = authentication(self.context, config, self._tokens, credentials_clock)
         access_reviews.register(self.context.virtuals, self.context.authorizer)
         self._cluster = ClusterHandlers(
             self.context,
@@ -366,7 +369,7 @@ class Member:
             ("announcement", self._announce),
             ("leader", lambda: self.leadership.while_leading(lambda: supervise("leader tasks", self._leader.run))),
             ("follower sessions", self.sessions.follow),
-            ("certificate", lambda: self._certificate.keep(self._reload_rest)),
+            ("certificate", lambda: self._certificate.keep(self._certificate_renewed)),
             ("encryption", self._follow_key_file),
             ("custom resources", self._custom_resources.follow),
             ("flow control", self._flows.follow),
@@ -455,7 +458,8 @@ class Member:
             self.clock,
         ).run()
 
-    def _reload_rest(self) -> None:
+    def _certificate_renewed(self) -> None:
+        self._link.credentials_changed()
         if self._rest is not None:
             self._rest.reload()
 

@@ -14,6 +14,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from control.ca.certificates import (
+    NODE_LIFE,
     CertificateAuthority,
     CertificateError,
     load_certificate,
@@ -70,6 +71,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         self._heartbeats = heartbeats
         self._members = members
         self._clock = clock
+        self._started_at = clock.monotonic()
         self._lease = lease
         self._serving = serving  # raises ApiError while this member serves no sessions
         self.pki: PkiFolder | None = None  # this member's PKI directory, with the keys and settings for joining hosts
@@ -126,7 +128,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             except ApiError:
                 return response
             response.from_leader, response.ca_pem = True, self._authority.certificate_pem
-            response.time = rfc3339(self._clock.now())
+            response.time = rfc3339(self._authority.clock.now())
             if not request.has_joined and self._is_connected(request.name):
                 raise ApiError("AlreadyExists", f'node "{request.name}" is already connected')
             if self.pki is None:
@@ -149,7 +151,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
 
     async def _revoke_earlier(self, node: str, certificate: bytes) -> None:
         """Make the certificate of a node that joins again its only valid one. Raises StoreError."""
-        holder, now = holder_of(certificate), self._clock.now()
+        holder, now = holder_of(certificate), self._keys.revocation_time(node, self._authority.clock.now())
         if self._keys.peek(node) is not None or self._users.peek(holder.user) is not None:
             await self._users.change(holder.user, lambda _: UserRecord().keeping_only(holder, now), holder.user)
 
@@ -170,7 +172,8 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         if not name:
             raise ApiError("Forbidden", "the certificate is not a node certificate")
         try:
-            problem = refusal(await self._keys.get(name), await self._client.get(Node, name), expired, key)
+            record, node = await self._keys.get(name), await self._client.get(Node, name)
+            problem = refusal(record, node, expired, key, self._authority.clock.now())
         except StoreError as error:
             raise unavailable(f"cannot look up the node's key: {error}") from None
         except ApiError as error:
@@ -181,7 +184,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             problem = "its certificate was revoked when the node was deleted or joined again"
         if problem:
             raise ApiError("Forbidden", f'node "{name}" cannot renew its certificate: {problem}')
-        return await self._issue(name, request.csr_pem)
+        return await self._issue(name, node.uid, request.csr_pem)
 
     async def renew(self, node: str, request: node_pb2.RenewRequest, certificate_pem: bytes) -> node_pb2.JoinResponse:
         """Renew the certificate of a connected node. Raises ApiError."""
@@ -189,20 +192,23 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         if record and record.joined and certificate and certificate.not_valid_before_utc < record.joined:
             raise ApiError("Forbidden", f'node "{node}" has joined again since this certificate was issued')
         try:
-            await self._client.get(Node, node)  # a linearizable read: this member may not have applied a deletion yet
+            # A linearizable read: this member may not have applied a deletion yet.
+            uid = (await self._client.get(Node, node)).uid
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
             raise ApiError("Forbidden", f'node "{node}" has been deleted from the cluster') from None
-        return await self._issue(node, request.csr_pem)
+        return await self._issue(node, uid, request.csr_pem)
 
-    async def _issue(self, node: str, csr_pem: bytes) -> node_pb2.JoinResponse:
+    async def _issue(self, node: str, uid: str, csr_pem: bytes) -> node_pb2.JoinResponse:
         try:
             certificate = self._authority.sign_node(csr_pem, node)
         except CertificateError as error:
             raise bad_request(str(error)) from None
         await self._exempt(certificate)
-        await self._keys.issued(node, load_certificate(certificate, "the new certificate"), ca=self._authority.digest)
+        await self._keys.issued(
+            node, load_certificate(certificate, "the new certificate"), ca=self._authority.digest, node_uid=uid
+        )
         log.info("renewed the certificate of node %s", node)
         return self._response(certificate)
 
@@ -226,7 +232,9 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
     async def forget_deleted(self) -> None:
         """Remove the records of deleted nodes. Raises ApiError and StoreError."""
         await self._keys.forget_deleted({node.name for node in await self._client.list(Node)}, self._clock.now())
-        await self._users.forget_old_nodes(self._clock.now())
+        # A clock that is ahead must not lift a revocation, so also wait for a certificate's lifetime in running time.
+        if self._clock.monotonic() - self._started_at > NODE_LIFE.total_seconds():
+            await self._users.forget_old_nodes(self._clock.now())
 
     def mesh(self, identity: str, csr_pem: bytes) -> node_pb2.JoinResponse:
         """Issue a certificate for a service mesh identity. Raises ApiError."""

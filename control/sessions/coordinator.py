@@ -124,7 +124,9 @@ class Coordinator:
         address_of: Callable[[str], str],
         take_samples: TakeSamples | None = None,
         take_certificate: TakeCertificate | None = None,
+        credentials_time: Callable[[], float] = float,
     ) -> None:
+        self._credentials_time = credentials_time
         self.followers: set[str] = set()
         self._address_of = address_of
         self._take_samples = take_samples
@@ -374,6 +376,7 @@ class Coordinator:
         ack = node_pb2.HeartbeatAck(
             lease_seconds=presence.lease_s,
             sequence=sequence,
+            time=self._credentials_time(),
             heartbeat_seconds=self._period(presence),
             reconnect_seconds=self._spread(),
         )

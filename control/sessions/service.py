@@ -149,6 +149,7 @@ class SessionService:
         self.heartbeats = heartbeats
         self.lease = NodeLease(store, self.settings.lease_s)
         self.clock = clock
+        self._authority = authority
         self._client = client
         self._store = store
         self._cluster = cluster
@@ -211,6 +212,7 @@ class SessionService:
                 self._cluster.member_address,
                 self.take_samples,
                 self.bootstrap.connected,
+                lambda: self._authority.clock.now().timestamp(),
             )
             relays = Relays(coordinator, feeds, self.heartbeats, self.lease)
             try:

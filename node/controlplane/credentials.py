@@ -9,7 +9,6 @@ generated on the node and never leaves it. `enrolment` decides when to renew the
 from __future__ import annotations
 
 import asyncio
-import datetime as dt
 import hashlib
 import re
 import ssl
@@ -21,6 +20,7 @@ import grpc.aio
 import msgspec
 
 from steersman._files import write_atomically
+from steersman._validity import Validity, validity_of_pem
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
 from steersman_common.ipfamilies import host_port
@@ -148,18 +148,9 @@ def certificate_request(key: bytes, node_name: str) -> bytes:
     return request.public_bytes(serialization.Encoding.PEM)
 
 
-def life(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:
+def life(certificate: bytes) -> Validity:
     """Return a PEM certificate's validity period."""
-    from cryptography import x509  # noqa: PLC0415
-
-    parsed = x509.load_pem_x509_certificate(certificate)
-    return parsed.not_valid_before_utc, parsed.not_valid_after_utc
-
-
-def renewal_due(certificate: bytes, now: dt.datetime) -> float:
-    """Return the seconds until half of the certificate's validity has passed, or 0 if it already has."""
-    begins, ends = life(certificate)
-    return max(0.0, (begins + (ends - begins) / 2 - now).total_seconds())
+    return validity_of_pem(certificate.decode())
 
 
 async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Identity:
@@ -227,7 +218,9 @@ async def renew_expired(identity: Identity, server: str, node_name: str) -> Iden
                 elif problem.reason in REFUSALS:
                     refusal = problem.message
                 else:
-                    raise JoinError(f"the node's certificate has expired: {problem.message}") from error
+                    raise JoinError(
+                        f"the node's certificate has expired, or is not valid yet: {problem.message}"
+                    ) from error
             else:
                 return _renewed_identity(identity, key, response)
     raise JoinError(refusal, final=True)

@@ -2,7 +2,8 @@
 
 A valid certificate is renewed with a new key, over the session, at half of its lifetime and at each step of a CA
 rotation. An expired certificate cannot open a session, so the node requests a new one for its existing key at the
-bootstrap port. If the cluster refuses, the node joins again with its token.
+bootstrap port. If the cluster refuses, the node joins again with its token. The same applies to a certificate that is not
+valid yet, because a member issued it while its clock was ahead.
 
 Deleting the Node revokes its certificate. A running agent does not rejoin, because that would undo the deletion. An
 agent that starts with a revoked certificate joins again with its token.
@@ -26,6 +27,7 @@ from node.controlplane.homecluster import HomeCluster
 from node.controlplane.session import ControlPlane
 from node.metrics import NodeMetrics
 from node.runtime.images.clusterimages import client_tls
+from steersman._wallclock import Alarm
 from steersman.clock import Clock, Entropy
 from steersman.transport import PATIENT_OPTIONS
 
@@ -37,7 +39,7 @@ MAX_JOIN_RETRY_S: Final = 5.0
 JOIN_DEADLINE_S: Final = 5.0
 # How long an agent with an expired certificate waits for a member before it runs the pods that it remembers.
 START_DEADLINE_S: Final = 30.0
-CHECK_PERIOD_S: Final = 10.0  # short, because timers stand still while a machine is suspended
+CHECK_PERIOD_S: Final = 10.0  # also the delay before a failed renewal is retried
 FIRST_CHECK_PERIOD_S: Final = 1.0  # used until the first session, so that a deleted node rejoins quickly
 REJOIN: Final = "put a token from `steer token create` into --token-file, and restart the agent"
 
@@ -169,6 +171,7 @@ class Enrolment:
 
     async def keep(self, control: ControlPlane, metrics: NodeMetrics) -> None:
         """Renew the certificate whenever that is due, until cancelled."""
+        alarm = Alarm(control.cluster_clock)
         while True:
             assert self.identity is not None
             metrics.certificate_ends.set(credentials.life(self.identity.certificate)[1].timestamp())
@@ -177,15 +180,16 @@ class Enrolment:
             except (JoinError, OSError) as error:
                 retry = "" if control.revoked else ", will retry"
                 log.warning("cannot renew the node's certificate%s: %s", retry, error)
-            await asyncio.sleep(CHECK_PERIOD_S if control.had_session else FIRST_CHECK_PERIOD_S)
+            await alarm.wait(CHECK_PERIOD_S if control.had_session else FIRST_CHECK_PERIOD_S)
 
     async def renew_if_due(self, control: ControlPlane) -> None:
         """Renew the node's certificate if it is due. Raises JoinError, or OSError if the new key cannot be saved."""
         assert self.identity is not None
-        certificate, now = self.identity.certificate, self._clock.now()
+        certificate, now = self.identity.certificate, control.cluster_clock.now()
+        life = credentials.life(certificate)
         if control.connected and control.channel is not None:
             is_ca_rotated = control.ca_pem not in (b"", self.identity.ca)
-            if credentials.renewal_due(certificate, now) > 0 and not is_ca_rotated:
+            if not life.needs_renewal(now) and not is_ca_rotated:
                 return
             channel = control.channel
             if not self.identity.next_key:
@@ -196,7 +200,7 @@ class Enrolment:
             if self._may_rejoin and not control.had_session:
                 self._may_rejoin = False
                 await self._obtain("its certificate was revoked")
-        elif credentials.life(certificate)[1] <= now:
+        elif not life.includes(now) or not life.includes(self._clock.now()):  # either clock may be the right one
             await self._obtain("", give_up_s=0.0)
         if self.identity.certificate != certificate:
             control.credentials_changed()

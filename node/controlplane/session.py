@@ -31,6 +31,7 @@ from typing import Any, Protocol
 import grpc
 import grpc.aio
 
+from node.controlplane.clusterclock import ClusterClock
 from node.controlplane.fencing import Terms
 from node.controlplane.leader import Connect, Search
 from node.metrics import NodeMetrics
@@ -150,6 +151,7 @@ class ControlPlane:
         self.had_session = False
         self._initial_members = tuple(members)
         self.lease = lease
+        self.cluster_clock = ClusterClock(clock)
         self.connected = False
         self.channel: grpc.aio.Channel | None = None
         self._connect = connect
@@ -327,6 +329,7 @@ class ControlPlane:
             match message.WhichOneof("message"):
                 case "heartbeat_ack":
                     self.learn(message.heartbeat_ack.members)
+                    self.cluster_clock.follow(message.heartbeat_ack.time)
                     self._period_s = message.heartbeat_ack.heartbeat_seconds or self._period_s
                     self._spread_s = message.heartbeat_ack.reconnect_seconds or self._spread_s
                     self.lease.lease_s = message.heartbeat_ack.lease_seconds or self.lease.lease_s

@@ -21,6 +21,7 @@ from node.controlplane import credentials
 from node.controlplane.session import ControlPlane
 from node.host.tls import load_key_pair
 from node.state.tokens import TokenError
+from steersman._wallclock import Alarm
 from steersman.clock import Clock
 from steersman.v1 import node_pb2
 
@@ -71,15 +72,16 @@ class ServingCertificate:
 
     async def run(self, control: ControlPlane) -> None:
         """Get a certificate, and renew it at half of its lifetime and at each step of a CA rotation, until cancelled."""
+        alarm = Alarm(self._clock)
         while True:
             while not control.connected:
                 await asyncio.sleep(SESSION_POLL_S)
             await self.renew_if_due()
-            await asyncio.sleep(CHECK_PERIOD_S)
+            await alarm.wait(CHECK_PERIOD_S)
 
     async def renew_if_due(self) -> None:
         ca = self._cluster_ca()
-        if self._signed_with_ca == ca and credentials.renewal_due(self._certificate, self._clock.now()) > 0:
+        if self._signed_with_ca == ca and not credentials.life(self._certificate).needs_renewal(self._clock.now()):
             return
         key, csr = credentials.new_key(self._node)
         try:

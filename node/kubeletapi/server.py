@@ -39,7 +39,9 @@ async def run(
         log.warning("%s", message)
         parts.events.node("ServingCertificateNotIssued", message, warning=True)
 
-    certificate = ServingCertificate(parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.clock)
+    certificate = ServingCertificate(
+        parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.control.cluster_clock
+    )
     host, port = listener.getsockname()[:2]
     if images is not None and (ip_address(host).is_unspecified or host == parts.config.address):
         certificate.on_issued = partial(parts.image_tracker.serve_at, port)

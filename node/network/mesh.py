@@ -23,6 +23,7 @@ from node.pods.checkpoint import NetworkRecord
 from node.state.assignments import Assignments
 from node.state.tokens import TokenError
 from steersman._files import write_atomically
+from steersman._wallclock import Alarm
 from steersman.clock import Clock
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
@@ -170,6 +171,7 @@ class Mesh:
 
     async def run(self) -> None:
         """Keep a certificate for every service account that pods here run as, while there is a mesh."""
+        alarm = Alarm(self._clock)
         while True:
             self._outdated.clear()
             pause = RENEWAL_CHECK_S
@@ -183,11 +185,7 @@ class Mesh:
                 except TokenError as error:
                     log.info("cannot get a mesh certificate, will retry: %s", error)
                     pause = RETRY_S
-            try:
-                async with asyncio.timeout(pause):
-                    await self._outdated.wait()
-            except TimeoutError:
-                continue
+            await alarm.wait(pause, self._outdated.wait)
 
     async def _prune(self) -> None:
         """Delete expired certificates that no pod uses. Valid ones stay, because the pods may not be known yet."""
@@ -203,7 +201,7 @@ class Mesh:
         certificate = self._stored.certificates.get(account)
         if certificate is None or self._cluster_ca not in (b"", certificate.authority):
             return True
-        return credentials.renewal_due(certificate.chain, self._clock.now()) <= 0
+        return credentials.life(certificate.chain).needs_renewal(self._clock.now())
 
     async def _fetch(self, account: str, pod: Pod | None) -> None:
         """Request and store a certificate for a service account. Raises TokenError."""

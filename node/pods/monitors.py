@@ -8,6 +8,7 @@ from typing import Protocol
 from node.pods import storage
 from node.pods.context import PodContext
 from node.state.tokens import ServiceAccountTokens, TokenError
+from steersman._wallclock import Alarm, uptime
 from steersman.clock import parse_time
 from steersman_common.annotations import JOB_FAILED
 
@@ -25,9 +26,12 @@ class MonitoredPod(PodContext, Protocol):
 
 
 async def enforce_deadline(context: MonitoredPod, seconds: int) -> None:
-    """End the pod when it has been active for `seconds`."""
-    age = context.host.clock.now().timestamp() - parse_time(context.local.start_time).timestamp()
-    await context.host.sleep(max(0.0, seconds - age))
+    """End the pod when it has been active for `seconds`. A suspend counts, and a clock jump does not."""
+    clock = context.host.clock
+    age = clock.now().timestamp() - parse_time(context.local.start_time).timestamp()
+    alarm, deadline = Alarm(clock, context.host.sleep), uptime(clock) + seconds - max(0.0, age)
+    while await alarm.wait(max(0.0, deadline - uptime(clock))):
+        pass
     reason, message = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
     if failure := context.pod.metadata.annotations.get(JOB_FAILED):
         reason, message = "JobFailed", f"Pod was stopped because its Job failed: {failure}"
@@ -50,8 +54,9 @@ async def enforce_storage_limits(context: MonitoredPod) -> None:
 
 async def renew_tokens(context: MonitoredPod, tokens: ServiceAccountTokens) -> None:
     """Renew the tokens in the pod's volumes before they expire."""
+    alarm = Alarm(tokens.clock, context.host.sleep)
     while True:
-        await context.host.sleep(tokens.next_in(context.pod))
+        await alarm.wait(tokens.next_in(context.pod))
         try:
             await tokens.obtain(context.pod)
         except TokenError as error:

@@ -3,6 +3,8 @@
 A pod's projected volumes specify each token's audience and lifetime. As the kubelet does, the agent requests a
 pod-bound token when the pod is set up, and again after 80% of its lifetime or a day. The old token is kept while the
 leader is unavailable. A restarted agent reads tokens from the pods' volumes, so adopting pods needs no control plane.
+
+A token is also replaced when a suspend or a jump takes the cluster's clock near its expiry, or back before its issue.
 """
 
 from __future__ import annotations
@@ -26,6 +28,7 @@ DEFAULT_LIFE_S: Final = 3600
 REFRESH_SHARE: Final = 0.8
 REFRESH_AT_LATEST_S: Final = 24 * 3600.0
 RETRY_S: Final = 10.0  # the delay before retrying a failed refresh
+SET_BACK_S: Final = 10.0  # less than the 30 s by which members accept a token before its time of issue
 
 RequestToken = Callable[[node_pb2.AccountTokenRequest], Awaitable[node_pb2.AccountTokenResponse]]  # raises TokenError
 TokenSpec = tuple[str, int]  # audience, seconds
@@ -39,12 +42,18 @@ class TokenError(Exception):
 class _CachedToken:
     token: str
     due: float  # monotonic time of the next refresh
-    expires: float
+    issued: float  # Unix time
+    stale: float  # Unix time at which most of its validity is over
 
 
-class _Times(msgspec.Struct, frozen=True):
+class _PrivateClaims(msgspec.Struct, frozen=True):
+    warnafter: float = 0.0  # the requested expiry of a token whose validity was extended
+
+
+class _Claims(msgspec.Struct, frozen=True):
     exp: float = 0.0
     iat: float = 0.0
+    kubernetes: _PrivateClaims = msgspec.field(name="kubernetes.io", default=_PrivateClaims())
 
 
 def projected_tokens(pod: Pod) -> dict[TokenSpec, str]:
@@ -66,12 +75,16 @@ def token_spec(source: Mapping[str, Any]) -> TokenSpec:
 
 def times(token: str) -> tuple[float, float]:
     """When a token was issued and when it expires, from its own claims; zeros if it has none."""
+    claims = _claims(token)
+    return claims.iat, claims.exp
+
+
+def _claims(token: str) -> _Claims:
     try:
         body = token.split(".")[1]
-        times = msgspec.json.decode(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=_Times)
+        return msgspec.json.decode(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=_Claims)
     except (IndexError, binascii.Error, msgspec.MsgspecError, ValueError):
-        return 0.0, 0.0
-    return times.iat, times.exp
+        return _Claims()
 
 
 class ServiceAccountTokens:
@@ -84,7 +97,7 @@ class ServiceAccountTokens:
     def __init__(self, ask: RequestToken, pods_root: Path, clock: Clock) -> None:
         self._request_token = ask
         self._root = pods_root
-        self._clock = clock
+        self.clock = clock
         self._cache: dict[str, dict[TokenSpec, _CachedToken]] = {}
 
     def of(self, uid: str) -> dict[TokenSpec, str]:
@@ -108,7 +121,7 @@ class ServiceAccountTokens:
         """One token of a pod, fetched if it is missing or due. Raises TokenError, as `obtain`."""
         tokens = self._cache.setdefault(pod.uid, {})
         cached = tokens.get(spec)
-        if cached is None or cached.due <= self._now():
+        if cached is None or self._due_in(cached) <= 0:
             try:
                 tokens[spec] = await self._fetch(pod, spec)
             except TokenError:
@@ -118,8 +131,7 @@ class ServiceAccountTokens:
 
     def next_in(self, pod: Pod) -> float:
         """Seconds until a token of the pod is due; a refresh that just failed is tried again after a pause."""
-        due = min((cached.due for cached in self._cache.get(pod.uid, {}).values()), default=0.0)
-        return max(RETRY_S, due - self._now())
+        return max(RETRY_S, min(map(self._due_in, self._cache.get(pod.uid, {}).values()), default=0.0))
 
     def forget(self, uid: str) -> None:
         """Drop the tokens of a deleted pod."""
@@ -136,20 +148,22 @@ class ServiceAccountTokens:
                 expiration_seconds=seconds,
             )
         )
-        return _token(response.token, self._now(), float(response.life_seconds))
+        return self._cached(response.token, self.clock.now().timestamp(), response.life_seconds)
 
     def _read_from_volume(self, pod: Pod, path: str) -> _CachedToken | None:
         with suppress(OSError, UnicodeDecodeError):
             token = (self._root / pod.uid / "volumes" / path).read_text("ascii")
-            issued, expires = times(token)
-            if expires:
-                return _token(token, self._now() - max(0.0, self._clock.now().timestamp() - issued), expires - issued)
+            if (claims := _claims(token)).exp:
+                return self._cached(token, claims.iat, (claims.kubernetes.warnafter or claims.exp) - claims.iat)
         return None
 
-    def _now(self) -> float:
-        """Return the monotonic time, so that setting the host's clock back cannot delay a token's renewal."""
-        return self._clock.monotonic()
+    def _cached(self, token: str, issued: float, requested_life_s: float) -> _CachedToken:
+        claims, age_s = _claims(token), max(0.0, self.clock.now().timestamp() - issued)
+        due = self.clock.monotonic() - age_s + min(requested_life_s * REFRESH_SHARE, REFRESH_AT_LATEST_S)
+        return _CachedToken(token, due, issued, issued + max(requested_life_s, claims.exp - claims.iat) * REFRESH_SHARE)
 
-
-def _token(token: str, issued: float, life: float) -> _CachedToken:
-    return _CachedToken(token, issued + min(life * REFRESH_SHARE, REFRESH_AT_LATEST_S), issued + life)
+    def _due_in(self, cached: _CachedToken) -> float:
+        now = self.clock.now().timestamp()
+        if now < cached.issued - SET_BACK_S:
+            return 0.0
+        return min(cached.due - self.clock.monotonic(), cached.stale - now)

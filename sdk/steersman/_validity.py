@@ -21,6 +21,13 @@ class Validity(NamedTuple):
     not_before: dt.datetime
     not_after: dt.datetime
 
+    def includes(self, now: dt.datetime) -> bool:
+        return self.not_before <= now < self.not_after
+
+    def needs_renewal(self, now: dt.datetime) -> bool:
+        """Whether half of the period has passed, or it has not begun because the issuer's clock was ahead."""
+        return not self.not_before <= now < self.not_before + (self.not_after - self.not_before) / 2
+
 
 def check_not_expired(certificate: Path | None) -> None:
     """Raises ConfigError for an expired client certificate, which a server would refuse without saying why."""

@@ -372,6 +372,7 @@ steersman.v1.HeartbeatAck.lease_seconds: 10 double
 steersman.v1.HeartbeatAck.members: 2 repeated string
 steersman.v1.HeartbeatAck.reconnect_seconds: 4 double
 steersman.v1.HeartbeatAck.sequence: 1 uint64
+steersman.v1.HeartbeatAck.time: 11 double
 steersman.v1.Hello.agent_version: 3 string
 steersman.v1.Hello.cluster_uid: 12 string
 steersman.v1.Hello.ipv6_obstacle: 31 string

@@ -20,6 +20,7 @@ from control.ca import service_account_keys
 from control.ca.tokens import JoinTokens
 from control.config import ConfigError, MemberConfig
 from control.registry.kinds import reviews
+from steersman.clock import Clock
 
 CONFIGURATION_PATH: Final = "/.well-known/openid-configuration"
 JWKS_PATH: Final = "/openid/v1/jwks"
@@ -34,7 +35,7 @@ class Authentication(NamedTuple):
     revocations: Revocations
 
 
-def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinTokens) -> Authentication:
+def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinTokens, clock: Clock) -> Authentication:
     """Make the authenticator and register the handlers for reviews and token requests.
 
     Raises:
@@ -45,7 +46,7 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
         service_account_keys.KeyRing(config.pki_dir),
         context.store,
         context.barrier.wait,
-        context.clock,
+        clock,
         context.entropy,
         config.issuers,
         config.api_audiences,
@@ -56,7 +57,7 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
         bootstrap=BootstrapTokens(join_tokens),
         static=_static(config.token_auth_file),
         accounts=accounts,
-        oidc=Oidc(config.oidc, context.clock) if config.oidc is not None else None,
+        oidc=Oidc(config.oidc, clock) if config.oidc is not None else None,
     )
     requests = TokenRequests(context, accounts)
     context.virtuals[reviews.TOKEN_REVIEWS.prefix] = TokenReviews(authenticator)

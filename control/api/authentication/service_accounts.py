@@ -34,6 +34,7 @@ EXTRA: Final = "authentication.kubernetes.io/"
 MIN_LIFE_S: Final = 600  # the shortest lifetime that can be requested
 MAX_LIFE_S: Final = 1 << 32
 DEFAULT_LIFE_S: Final = 3600
+EXTENDED_LIFE_S: Final = 365 * 24 * 3600  # as with Kubernetes' --service-account-extend-token-expiration
 # A deleted object's tokens stay valid this long after its grace period, so that it can clean up.
 MARGIN_S: Final = 60.0
 SKEW_S: Final = 30.0  # clocks of hosts may differ
@@ -130,16 +131,22 @@ class ServiceAccountTokens:
         audiences: Sequence[str] = (),
         life_s: int = DEFAULT_LIFE_S,
         bound: Sequence[Reference] = (),
+        extended: bool = False,
     ) -> tuple[str, str]:
-        """Issue a token for a service account. Return it with its expiry time (RFC 3339)."""
+        """Issue a token for a service account. Return it with its expiry time (RFC 3339).
+
+        An `extended` token stays valid long after that time, for programs that read their token only once.
+        """
         issued = self._clock.now().replace(microsecond=0)
         now = int(issued.timestamp())
         private_claims: dict[str, Any] = {"namespace": namespace, "serviceaccount": {"name": account, "uid": uid}}
         for reference in bound:
             private_claims[reference.kind] = {"name": reference.name, "uid": reference.uid}
+        if extended:
+            private_claims["warnafter"] = now + life_s
         claims = {
             "aud": list(audiences or self.audiences),
-            "exp": now + life_s,
+            "exp": now + (EXTENDED_LIFE_S if extended else life_s),
             "iat": now,
             "nbf": now,
             "iss": self.issuers[0],

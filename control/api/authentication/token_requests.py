@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from control import registry
+from control.admission.serviceaccount import TOKEN_SECONDS
 from control.api.authentication.service_accounts import (
     BOUND_OBJECT_CLAIMS,
     DEFAULT_LIFE_S,
@@ -79,8 +80,13 @@ class TokenRequests:
             )
         metadata["uid"] = uid
         references = await self._bound_references(spec.get("boundObjectRef"), namespace, name)
+        is_default_token = (
+            lifetime_s == TOKEN_SECONDS
+            and any(reference.kind == "pod" for reference in references)
+            and set(audiences) <= set(self._tokens.audiences)  # other verifiers may not check that the pod exists
+        )
         token, expires_at = self._tokens.issue(
-            namespace, name, uid, audiences=audiences, life_s=lifetime_s, bound=references
+            namespace, name, uid, audiences=audiences, life_s=lifetime_s, bound=references, extended=is_default_token
         )
         spec["audiences"], spec["expirationSeconds"] = audiences, lifetime_s
         metadata["creationTimestamp"] = self._context.time().timestamp

@@ -37,7 +37,7 @@ class UserHandlers:
         # Whoever gets the certificate can act as its holder.
         for access in required_access(Impersonation(name, groups)):
             require(self._context.authorizer, caller, access)
-        now = self._context.clock.now()
+        now = self._authority.clock.now()
         if request.without_certificate:
             await self._change(name, lambda record: record.unblocked(now), caller)
             return pb.AddUserResponse()
@@ -65,7 +65,7 @@ class UserHandlers:
 
     async def revoke(self, request: pb.RevokeUserRequest, caller: Caller) -> pb.RevokeUserResponse:
         """Revoke all credentials of a name, one certificate, or all certificates but one."""
-        name, now = request.name, self._context.clock.now()
+        name, now = request.name, self._authority.clock.now()
         await self._begin(caller, "delete", name)
         _check_name(name)
         before = self._records.peek(name)

@@ -99,6 +99,7 @@ class LeaderClient:
         self._clock = clock
         self._entropy = entropy
         self._address = ""
+        self._has_old_certificate = False
         self._channel: grpc.aio.Channel | None = None
         self._client: ForwardingClient | None = None
         self._stubs: dict[str, Any] = {}
@@ -217,6 +218,10 @@ class LeaderClient:
         """Open a channel to any member, with this member's current certificate."""
         return grpc.aio.secure_channel(address, self._credentials(), options=CHANNEL_OPTIONS)
 
+    def credentials_changed(self) -> None:
+        """Replace the channel once its connection breaks. It would reconnect with the certificate that it was made with."""
+        self._has_old_certificate = True
+
     async def close(self) -> None:
         """Close the channel."""
         client, channel = self._client, self._channel
@@ -236,9 +241,13 @@ class LeaderClient:
         address = self._addresses(leader) if leader else ""
         if not address:
             raise no_leader("", f"the address of {leader} is not known yet" if leader else "")
-        if self._channel is None or address != self._address:
+        if (
+            self._channel is None
+            or address != self._address
+            or (self._has_old_certificate and self._channel.get_state() is not grpc.ChannelConnectivity.READY)
+        ):
             self._retire_channel()
-            self._address = address
+            self._address, self._has_old_certificate = address, False
             self._channel = self.new_channel(address)
         return self._channel
 

@@ -20,6 +20,7 @@ import msgspec
 from control import dualstack, podranges
 from control.api.context import ApiContext
 from control.api.writes import ipfamilies, namespace_defaults
+from control.ca.node_keys import NodeKeys
 from control.ca.users import node_revocation
 from control.registry import Resource, decode_stored
 from control.registry.kinds import services
@@ -149,7 +150,8 @@ class Allocator:
         if resource.qualified == "services":
             return [Delete(key) for key in (*_cluster_ips(document), *_node_ports(document))]
         if resource.qualified == "nodes":
-            revocation = node_revocation(document["metadata"]["name"], self._context.clock.now())
+            name, keys = document["metadata"]["name"], NodeKeys(self._context.store)
+            revocation = node_revocation(name, keys.revocation_time(name, self._context.clock.now()))
             return [*map(Delete, _pod_cidrs(document)), revocation]
         return []
 

@@ -10,7 +10,6 @@ import asyncio
 import datetime as dt
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
@@ -25,6 +24,7 @@ from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import Rule
 from steersman import ApiError, AsyncClient
 from steersman._reconciliation.events import EventRecorder, reference
+from steersman._wallclock import Alarm
 from steersman.clock import Clock, rfc3339
 from steersman.types import Secret
 from steersman.types.proxy import Port
@@ -37,7 +37,7 @@ log = logging.getLogger(__name__)
 ACTOR: Final = "acme-issuer"
 # Delays the first order, because the same Helm release may still create the Secret or a cert-manager Certificate.
 SETTLE_S = 5.0
-MAX_SLEEP_S: Final = 60.0  # timers do not advance while a machine is suspended
+MAX_SLEEP_S: Final = 60.0
 MIN_PAUSE_S: Final = 0.5  # between rounds; also lets the Ingress controller see the Secret that was just written
 REMIND_S: Final = 1800.0  # how often warnings are repeated: `steer why` reads events, which expire after an hour
 RESTART_DELAY_S: Final = 10.0
@@ -142,15 +142,14 @@ class Issuer:
     # --- deciding ---
 
     async def _keep_current(self, ledger: Ledger) -> None:
+        alarm = Alarm(self._clock)
         while True:
             self._changed.clear()
             request, pause_s = await self._next(ledger)
             if request is not None:
                 await self._attempt(request, ledger)
             else:
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(pause_s):
-                        await self._changed.wait()
+                await alarm.wait(pause_s, self._changed.wait)
             await asyncio.sleep(MIN_PAUSE_S)
 
     async def _next(self, ledger: Ledger) -> tuple[Request | None, float]:
@@ -161,6 +160,8 @@ class Issuer:
         unsettled = any(request.problems or self._is_due(request) for request in self._requests.values())
         cert_manager_secrets = await self._storage.cert_manager_secrets() if unsettled else set()
         now = self._clock.now().timestamp()
+        ledger.rewind(now)
+        self._first_seen = {secret: min(seen, now) for secret, seen in self._first_seen.items()}
         due: list[tuple[bool, float, Request]] = []
         wake_at, problems = now + MAX_SLEEP_S, {}
         for request in self._requests.values():

@@ -104,6 +104,15 @@ class Ledger(msgspec.Struct):
     def count_issued(self, key: str, now: float) -> None:
         self.issued.setdefault(key, []).append(now)
 
+    def rewind(self, now: float) -> None:
+        """Move the entries that a wrong clock dated in the future to `now`, so that their delays end."""
+        for failure in self.failures.values():
+            if failure.at > now:
+                failure.rate_limited_until -= failure.at - now
+                failure.at = now
+        self.issued = {key: [min(time, now) for time in times] for key, times in self.issued.items()}
+        self.attempts = [(min(time, now), namespace) for time, namespace in self.attempts]
+
     def prune(self, active_keys: Collection[str], now: float) -> None:
         """Drop the entries that no longer affect back-off or rate limits."""
         failures = [

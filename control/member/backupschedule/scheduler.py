@@ -10,7 +10,6 @@ import asyncio
 import hashlib
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final
 
 import grpc
@@ -28,6 +27,7 @@ from control.raft.interface import RaftStatus
 from control.store import rebase
 from control.store.encryption import CLUSTER_SECRETS, DecryptionError
 from control.store.interface import Cause, Conflicted, Delete, Put, Txn
+from steersman._wallclock import Alarm
 from steersman.clock import rfc3339
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import cluster_pb2 as pb
@@ -38,7 +38,6 @@ log = logging.getLogger("control.backups")
 
 CREDENTIALS: Final = f"{CLUSTER_SECRETS}backup-schedule"
 CHECK_TIMEOUT_S: Final = 60.0  # restic itself would retry an unreachable server for 15 minutes
-MAX_SLEEP_S: Final = 60.0  # short, because the clock may change or the machine may be suspended during a sleep
 
 
 class BackupScheduler:
@@ -107,6 +106,7 @@ class BackupScheduler:
 
     async def advance(self) -> None:
         """Take the schedule's next step: record a change, wait, or run a backup."""
+        alarm = Alarm(self._clock)
         status, revision = stored(self._store)
         if status.suspended:
             await changed(self._store, revision)
@@ -121,9 +121,7 @@ class BackupScheduler:
             result = pb.BackupJobResult(error="interrupted by a restart or a change of leader")
             await self._finish(status, revision, result, 0)
         elif delay_s := timing.seconds_until_due(status, self._clock.now()):
-            with suppress(TimeoutError):
-                async with asyncio.timeout(min(delay_s, MAX_SLEEP_S)):
-                    await changed(self._store, revision)
+            await alarm.wait(delay_s, lambda: changed(self._store, revision))
         else:
             status.running_on, self.step = self._config.name, ""
             await self._run_unless_changed(status, await self._write(status, revision))

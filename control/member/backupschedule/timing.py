@@ -11,17 +11,17 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from control import cron
+from steersman._wallclock import is_future
 from steersman.clock import parse_time, rfc3339
 from steersman.v1 import cluster_pb2 as pb
 
 # Few retries, because each one freezes the volumes again. Together they outlast a dead restic's lock (30 minutes).
 RETRY_DELAYS_S: Final = (30, 300, 1800, 7200)
 GRACE: Final = dt.timedelta(hours=1)  # a backup is overdue after this time plus twice the last backup's duration
-CLOCK_SKEW: Final = dt.timedelta(minutes=5)  # the tolerated difference between members' clocks
 
 
 def seconds_until_due(status: pb.BackupScheduleStatus, now: dt.datetime) -> float:
-    if parse_time(status.updated) > now + CLOCK_SKEW:  # the next run was computed with a wrong clock
+    if is_future(status.updated, now):  # the next run was computed with a wrong clock
         return 0.0
     return max(0.0, (parse_time(status.next_run) - now).total_seconds())
 

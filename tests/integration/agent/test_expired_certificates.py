@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 from dataclasses import replace
 from pathlib import Path
@@ -14,6 +15,8 @@ from prometheus_client import CollectorRegistry
 
 from control.ca import files, node_keys
 from control.ca.certificates import server_names
+from control.ca.users import UserRecords
+from control.identity import holder_of
 from control.member.certificate import ServingCertificate
 from control.member.pki import pki as pki_commands
 from control.store.interface import Cause, Delete, Txn
@@ -24,6 +27,7 @@ from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
 from steersman.transport import GrpcTransport
 from steersman.types import Node
+from tests.hostclock import HostClock
 
 NAME = "node-1"
 
@@ -122,3 +126,49 @@ def test_the_command_that_the_error_names_renews_the_administrator(tmp_path: Pat
     assert (program, group) == ("steer-control", "pki")
     assert CliRunner().invoke(pki_commands, arguments).exit_code == 0
     GrpcTransport.from_config(config)
+
+
+async def renew_with_a_wrong_clock(plane: Any, host: Any, until: Any, days_ahead: int) -> HostClock:
+    """Let the leader's clock be wrong until the node has a certificate from that time."""
+    control = host.agent.parts.control
+    await until(lambda: control.connected)
+    clock = plane.authority.clock = HostClock(plane.clock)
+    clock.ahead_s = days_ahead * 86400
+    await until(lambda: abs(control.cluster_clock.now() - clock.now()) < dt.timedelta(hours=1))
+    await host.enrolment.renew_if_due(control)
+    assert not credentials.life(host.enrolment.identity.certificate).includes(plane.clock.now())
+    return clock
+
+
+@pytest.mark.parametrize("days_ahead", [1000, -30])
+@pytest.mark.parametrize("reboots", [False, True])
+async def test_a_node_replaces_a_certificate_from_a_wrong_clock(plane, host, until, days_ahead, reboots) -> None:
+    clock = await renew_with_a_wrong_clock(plane, host, until, days_ahead)
+    if reboots:
+        await host.kill()
+    clock.ahead_s = 0
+    if reboots:
+        await host.start(token="")
+    control = host.agent.parts.control
+    await until(lambda: abs(control.cluster_clock.now() - clock.now()) < dt.timedelta(hours=1))
+    await host.enrolment.renew_if_due(control)
+    assert credentials.life(host.enrolment.identity.certificate).includes(plane.clock.now())
+    await until(lambda: control.connected)
+
+
+async def test_deleting_a_node_revokes_a_certificate_from_the_future(plane, host, until) -> None:
+    await renew_with_a_wrong_clock(plane, host, until, 5)
+    await plane.client.delete(Node, NAME)
+    assert UserRecords(plane.store).is_revoked(holder_of(host.enrolment.identity.certificate))
+
+
+@pytest.mark.parametrize(("issued", "booted"), [(-1000, 0), (0, 20_000)])
+async def test_a_wrong_clock_leaves_a_member_with_a_valid_certificate(tmp_path: Path, issued: int, booted: int) -> None:
+    files.create_ca(tmp_path, SystemClock())
+    files.create_member(tmp_path, tmp_path, "one", [], days_ago(issued))
+    pki, clock = files.PkiFolder(tmp_path), HostClock(SystemClock())
+    clock.ahead_s = -booted * 86400
+    keeping = asyncio.create_task(ServingCertificate(pki, "one", clock, CollectorRegistry()).keep(lambda: None))
+    await asyncio.sleep(0)
+    assert keeping.cancel()
+    assert credentials.life(pki.read(pki.certificate)).includes(SystemClock().now())

@@ -15,7 +15,7 @@ from control.ca.certificates import (
     CertificateAuthority,
     CertificateError,
     ca_hash,
-    is_past_half,
+    needs_renewal,
     server_names,
 )
 from control.identity import NODES, SubjectCache
@@ -80,9 +80,9 @@ def test_a_certificate_is_renewed_at_half_its_life(authority, clock):
     key = ec.generate_private_key(ec.SECP256R1())
     pem = authority.sign_node(request(key), "node-1")
     clock.advance(NODE_LIFE.total_seconds() / 2 - 600)
-    assert not is_past_half(pem, clock)
+    assert not needs_renewal(pem, clock)
     clock.advance(1200)
-    assert is_past_half(pem, clock)
+    assert needs_renewal(pem, clock)
 
 
 def test_a_user_cannot_be_a_member(authority):

@@ -14,8 +14,10 @@ from node.host import mounts
 from node.podspec.environment import Surroundings
 from node.state.tokens import ServiceAccountTokens, TokenError, times
 from node.volumes.payload import payload
+from steersman._wallclock import CHECK_S
 from steersman.types import Pod
 from steersman.v1 import node_pb2
+from tests.hostclock import HostClock
 
 SOURCE = {"serviceAccountToken": {"path": "token", "expirationSeconds": 3607}}
 VOLUMES = [{"name": "access", "projected": {"sources": [SOURCE]}}]
@@ -132,3 +134,16 @@ async def test_an_fs_group_may_read_the_token_too(node, pod, leader, monkeypatch
 
 def test_a_token_that_says_no_times_has_none():
     assert times("nonsense") == times("a.b.c") == times("a.W10.c") == (0.0, 0.0)
+
+
+@pytest.mark.parametrize("ahead_s", [8 * 3600, 3000, -60, -1000 * 86400])
+async def test_a_token_is_replaced_once_after_a_suspend_or_a_jump(node, pod, leader, ahead_s):
+    clock = leader.clock = HostClock(node.time.clock)
+    node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", clock)
+    await node.start(pod(volumes=VOLUMES, containers=[USER]))
+    await node.running()
+    clock.ahead_s = ahead_s
+    await node.time.advance(CHECK_S)
+    assert times(shown(node).read_text())[0] == pytest.approx(clock.now().timestamp(), abs=CHECK_S)
+    await node.time.advance(60)
+    assert len(leader.requests) == 2
