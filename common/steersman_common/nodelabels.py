@@ -6,6 +6,9 @@ from typing import Final
 
 from steersman_common.labels import NODE_RESTRICTION
 
+# A node with this label serves no load balancer, Ingress or Gateway, and does not receive their TLS keys.
+EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
+
 _OWN_LABELS: Final = frozenset(
     (
         "kubernetes.io/hostname",
@@ -32,6 +35,11 @@ def may_label(key: str) -> bool:
     if not _within(namespace, "kubernetes.io") and not _within(namespace, "k8s.io"):
         return True
     return key in _OWN_LABELS or any(_within(namespace, allowed) for allowed in _OWN_LABEL_NAMESPACES)
+
+
+def may_unlabel(key: str) -> bool:
+    """Whether an agent may remove a label of this key from its Node."""
+    return may_label(key) and key != EXCLUDED
 
 
 def _within(namespace: str, parent: str) -> bool:

@@ -2,7 +2,7 @@
 
 The node authorizer checks a request's resource, and this plug-in checks its content. An agent may:
 
-- update its Node, except for the taints and the protected labels;
+- update its Node, except for the taints, the owners and the protected labels;
 - update the status of its pods, delete and evict them, and request tokens for them;
 - write mirror pods, its Lease and its CSINode, and the capacity and conditions of claims.
 
@@ -18,7 +18,7 @@ from typing import Any, Final
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from control.identity import NODE_PREFIX
 from steersman.errors import ApiError, not_found
-from steersman_common.nodelabels import may_label
+from steersman_common.nodelabels import may_label, may_unlabel
 from steersman_common.references import pod_references
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
@@ -138,9 +138,12 @@ def _node(request: Request, node: str) -> str | None:
         return f'node "{node}" is not allowed to update configSource to a new non-nil configSource'
     if request.operation == UPDATE and _taints(new) != _taints(old):
         return f'node "{node}" is not allowed to modify taints'
+    # With a missing owner, the Node would be deleted, and its agent could register it without its taints and labels.
+    if request.operation == UPDATE and _owners(new) != _owners(old):
+        return f'node "{node}" is not allowed to modify ownerReferences'
     before, after = _labels(old), _labels(new)
     changed = {key for key in {*before, *after} if before.get(key) != after.get(key)}
-    denied = ", ".join(sorted(key for key in changed if not may_label(key)))
+    denied = ", ".join(sorted(key for key in changed if not (may_label(key) if key in after else may_unlabel(key))))
     if not denied:
         return None
     if request.operation == CREATE:
@@ -201,6 +204,10 @@ def _lease(request: Request, node: str) -> str | None:
 
 def _taints(document: Mapping[str, Any]) -> Any:
     return document.get("spec", {}).get("taints", [])
+
+
+def _owners(document: Mapping[str, Any]) -> Any:
+    return document.get("metadata", {}).get("ownerReferences") or []
 
 
 def _labels(document: Mapping[str, Any]) -> dict[str, str]:

@@ -61,43 +61,24 @@ def admit(request: Request, view: View) -> ApiError | None:
 def _pod(request: Request, view: View) -> ApiError | None:
     if request.subresource not in ("", "ephemeralcontainers"):
         return None
-    if request.operation == UPDATE and (
-        "deletionTimestamp" in request.subject["metadata"] or not _affects_checks(request.subject, request.old or {})
-    ):
-        # Kubernetes also enforces the policy when an image changes. Released versions allow that, so we only warn.
-        same_images = _images(request.subject) == _images(request.old or {})
-        return None if same_images else _check_pod(request, view, request.subject, enforce=False)
+    if request.operation == UPDATE and _significant_fields(request.subject) == _significant_fields(request.old or {}):
+        return None
     return _check_pod(request, view, request.subject, enforce=True)
 
 
-def _images(pod: Mapping[str, Any]) -> list[str]:
-    spec = pod.get("spec", {})
-    return [container.get("image", "") for kind in ("initContainers", "containers") for container in spec.get(kind, ())]
-
-
-def _affects_checks(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-    """Return whether a pod update could change a check's result. Images, tolerations and similar fields cannot."""
-    return _checked_fields(new) != _checked_fields(old)
-
-
-def _checked_fields(pod: Mapping[str, Any]) -> tuple[Any, ...]:
-    spec = {
-        key: value
-        for key, value in pod.get("spec", {}).items()
-        if key not in ("tolerations", "activeDeadlineSeconds", "terminationGracePeriodSeconds", "schedulingGates")
-    }
-    for kind in ("initContainers", "containers", "ephemeralContainers"):
-        if kind in spec:
-            spec[kind] = [
-                {key: value for key, value in container.items() if key not in ("image", "resources")}
-                for container in spec[kind]
-            ]
+def _significant_fields(pod: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the mutable fields that decide what a pod runs. A violating pod can still be changed in other ways."""
+    images = [
+        (container.get("name"), container.get("image"))
+        for kind in ("initContainers", "containers", "ephemeralContainers")
+        for container in pod.get("spec", {}).get(kind) or ()
+    ]
     annotations = {
         key: value
         for key, value in (pod.get("metadata", {}).get("annotations") or {}).items()
         if any(name in key for name in _ANNOTATIONS)
     }
-    return spec, annotations
+    return images, annotations
 
 
 def _check_pod(request: Request, view: View, pod: Mapping[str, Any], *, enforce: bool) -> ApiError | None:

@@ -37,7 +37,7 @@ from control.ingress.reach import Network, Reach
 from control.ingress.translations import ACTOR, TranslatedIngresses, Translations
 from control.sessions.documents import NetworkPolicyDocument, NodeDocument, PodDocument
 from control.sessions.earliest_timer import EarliestTimer
-from control.sessions.feed import NO_PROXY, Feeds
+from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
@@ -56,6 +56,7 @@ from steersman_common.cancellation import is_cancelled
 from steersman_common.foreign.values import ENABLE_LB, disabled_nodes
 from steersman_common.ipfamilies import FAMILIES, family_of
 from steersman_common.networkpolicies import ParsedNetworkPolicy
+from steersman_common.nodelabels import EXCLUDED
 
 log = logging.getLogger(__name__)
 
@@ -252,7 +253,7 @@ class IngressController:
         """Return the nodes that must not serve Ingresses. On k3s, ServiceLB's label also limits Traefik."""
         labels = {node.name: node.metadata.labels for node in self._feeds.nodes.list()}
         disabled = disabled_nodes(labels) if self._is_k3s_compatible() and not self._has_pool else set()
-        return disabled | {name for name in labels if NO_PROXY in labels[name]}
+        return disabled | {name for name in labels if EXCLUDED in labels[name]}
 
     def _serving_nodes(self) -> list[NodeDocument]:
         excluded = self._excluded_nodes()
@@ -411,7 +412,7 @@ def _needed_objects(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
 
 def _proxy_nodes(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
     """Return the nodes whose proxies can be reached."""
-    return [node for node in nodes if not node.lost and NO_PROXY not in node.metadata.labels]
+    return [node for node in nodes if not node.lost and EXCLUDED not in node.metadata.labels]
 
 
 def _proxy_addresses(node: NodeDocument) -> tuple[str, ...]:

@@ -62,6 +62,7 @@ from steersman.client import AsyncClient
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from steersman_common import corefile
+from steersman_common.nodelabels import EXCLUDED
 
 log = logging.getLogger(__name__)
 
@@ -90,7 +91,6 @@ RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 OF_ONE_NODE: Final = (VolumeAttachmentDocument.KIND, TrashedVolumeDocument.KIND)
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
 CUSTOM_DNS: Final = ("ConfigMap", corefile.KEY)  # every node needs it
-NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # such a node serves no Ingress or Gateway
 # The kinds that are watched by name only, and are not cached.
 NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
 REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # the objects that a pod refers to, by kind
@@ -281,7 +281,7 @@ class Feeds:
     def need_for_proxies(self, edge: Iterable[Mark], mesh: Iterable[Mark]) -> None:
         """Set the ConfigMaps and Secrets that the nodes' proxies need, even if no pod references them.
 
-        The `edge` objects belong to Ingresses and Gateways, and are not sent to nodes with the `NO_PROXY` label. The
+        The `edge` objects belong to Ingresses and Gateways, and are not sent to nodes with the `EXCLUDED` label. The
         `mesh` objects are sent to all nodes.
         """
         before = self.for_proxies, self.for_mesh
@@ -458,7 +458,7 @@ class Feeds:
 
 
 def _serves_ingresses(node: NodeDocument | None) -> bool:
-    return node is not None and NO_PROXY not in node.metadata.labels
+    return node is not None and EXCLUDED not in node.metadata.labels
 
 
 class Feed:

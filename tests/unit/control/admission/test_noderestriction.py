@@ -156,3 +156,16 @@ def test_a_pod_changed_by_a_webhook_is_validated() -> None:
 )
 def test_the_labels_of_kubernetes_are_not_an_agents_to_set(label: str, allowed: bool) -> None:
     assert may_label(label) is allowed
+
+
+@pytest.mark.parametrize("subresource", ["", "status"])
+def test_a_node_can_exclude_itself_from_load_balancers_but_cannot_undo_that(subresource: str) -> None:
+    excluded = node(labels={"node.kubernetes.io/exclude-from-external-load-balancers": ""})
+    assert admit(write_of("Node", UPDATE, excluded, node(), subresource), VIEW) is None
+    assert "not allowed" in str(admit(write_of("Node", UPDATE, node(), excluded, subresource), VIEW))
+
+
+def test_a_node_cannot_have_the_garbage_collector_delete_it() -> None:
+    owned = node()
+    owned["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "Namespace", "name": "gone", "uid": "1"}]
+    assert "ownerReferences" in str(admit(write_of("Node", UPDATE, owned, node()), VIEW))

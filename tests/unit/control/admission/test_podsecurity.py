@@ -203,7 +203,7 @@ def test_updates_count_when_they_change_what_is_checked() -> None:
     view = View(space(enforce="restricted"))
     old = {"metadata": {"name": "x", "namespace": "ns"}, "spec": PLAIN}
     image = {"metadata": old["metadata"], "spec": {"containers": [{"name": "c", "image": "j"}]}}
-    assert admit(request("Pod", image, UPDATE, old), view) is None
+    assert admit(request("Pod", image, UPDATE, old), view) is not None
     debug = {"metadata": old["metadata"], "spec": {**PLAIN, "ephemeralContainers": [{"name": "d"}]}}
     assert admit(request("Pod", debug, UPDATE, old, subresource="ephemeralcontainers"), view) is not None
     assert admit(request("Pod", debug, UPDATE, old, subresource="status"), view) is None
@@ -279,8 +279,19 @@ plugins:
             read_config(text)
 
 
-def test_a_new_image_for_a_violating_pod_is_warned_about_and_audited() -> None:
-    write = request("Pod", {"spec": {"containers": [{"name": "c", "image": "new"}]}}, UPDATE, {"spec": PLAIN})
-    assert admit(write, View(space(enforce="restricted", audit="restricted"))) is None
-    assert 'would violate PodSecurity "restricted:latest"' in write.warnings[0]
-    assert f"{PREFIX}audit-violations" in write.annotations
+@pytest.mark.parametrize("metadata", [{}, {"deletionTimestamp": "2026-01-01T00:00:00Z"}])
+@pytest.mark.parametrize(
+    ("change", "is_refused"),
+    [
+        ({"containers": [{"name": "c", "image": "new"}]}, True),
+        ({"initContainers": [{"name": "i", "image": "new"}]}, True),
+        ({"ephemeralContainers": [{"name": "e", "image": "old"}]}, True),
+        ({"nodeSelector": {"for": "a gated pod"}}, False),
+        ({}, False),
+    ],
+)
+def test_a_violating_pod_can_run_no_new_code(metadata: dict, change: dict, is_refused: bool) -> None:
+    spec = {"containers": [{"name": "c", "image": "old"}], "initContainers": [{"name": "i", "image": "old"}]}
+    write = request("Pod", {"spec": spec | change}, UPDATE, {"spec": spec})
+    write.subject["metadata"] |= metadata
+    assert (admit(write, View(space(enforce="restricted"))) is not None) == is_refused
