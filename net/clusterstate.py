@@ -31,6 +31,7 @@ class ClusterState:
         self.view = NetworkView()
         self.informed = False  # whether a view has ever been received
         self.peers: dict[str, Peer] = {}
+        self.pod_addresses: dict[str, tuple[str, ...]] = {}  # of this node's pods, by UID; `PodNetwork` writes it
         self.slices = EndpointSliceCache()
         self.zone = ""  # this node's topology zone
         self.mesh: Mapping[str, str] = {}  # mesh mode by Service

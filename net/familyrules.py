@@ -29,6 +29,7 @@ class FamilyRules:
         self.proxy = ServiceProxy(host)
         self.policies = NetworkPolicies(host.family)
         self._cluster = cluster
+        self._has_adopted = False
         self._sources: tuple[frozenset[str], tuple[str, ...]] | None = None  # nodes and ranges, as in the rules
 
     def whole(self) -> Table:
@@ -39,9 +40,18 @@ class FamilyRules:
         """Return the rules of the `changed` Services, the mesh and the view's NetworkPolicies."""
         cluster = self._cluster
         self.proxy.mesh, self.proxy.node_endpoints = cluster.mesh, cluster.node_endpoints
+        self.proxy.pod_addresses = {
+            address: self.family.first(addresses)
+            for addresses in (cluster.pod_addresses.values() if cluster.mesh else ())
+            for address in addresses
+        }
         rules = await self.proxy.rules(changed, cluster.slices, cluster.zone)
         if bool(self.proxy.mesh) != (mesh.OWNER in self.table):
             rules[mesh.OWNER] = mesh.arrivals(gateway(self.pod_cidr)) if self.proxy.mesh else NO_RULES
+        if cluster.informed and not self._has_adopted:  # a restarted agent attaches its pods only later
+            self._has_adopted = True
+            for uid, addresses in cluster.pod_addresses.items():
+                rules |= self.for_pod(uid, addresses)
         return rules | self.policies.update(cluster.view.policies)
 
     def for_sources(self, allowed: tuple[str, ...]) -> dict[str, Rules]:

@@ -194,19 +194,32 @@ class PodNetwork:
         name = pod_link(pod_uid)
         # Record the attachment first, so that a concurrent drift check completes the link instead of removing it.
         self._links.attachments[name] = attachment
+        self._cluster.pod_addresses[pod_uid] = addresses
         try:
             # Policies come first, before the pod can send or receive anything.
             await self._publish(lambda rules: rules.for_pod(pod_uid, addresses))
-            await running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay))
+            # These two use different threads, and the pod's containers start only after both.
+            await asyncio.gather(
+                running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay)),
+                self._check_sources(),
+            )
         except NetworkError:
             if self._links.attachments.get(name) is attachment:
                 del self._links.attachments[name]
-                await self._publish(lambda rules: rules.policies.detach(pod_uid))
+                await self._forget(pod_uid)
             raise
         if host_ports := [port for port in ports if port.host_port]:
             await self._publish(lambda rules: rules.for_host_ports(pod_uid, addresses, host_ports))
         metrics.ATTACH_SECONDS.observe(self._clock.monotonic() - began)
         metrics.ATTACHED_PODS.set(len(self._links.attachments))
+
+    async def _check_sources(self) -> None:
+        async with self._syncing:
+            await self._rules.check_sources()
+
+    async def _forget(self, pod_uid: str) -> None:
+        self._cluster.pod_addresses.pop(pod_uid, None)
+        await self._publish(lambda rules: rules.policies.detach(pod_uid))
 
     async def apply_policies(self, policies: PolicyView) -> None:
         """Apply NetworkPolicies alone, before a pod that they select is attached.
@@ -214,6 +227,7 @@ class PodNetwork:
         Raises:
             NetworkError: the kernel refused.
         """
+        self._rules.source_check.follow(policies)
         await self._publish(lambda rules: rules.policies.update(policies))
 
     async def _publish(self, changed: Callable[[FamilyRules], Mapping[str, Rules]]) -> None:
@@ -229,7 +243,7 @@ class PodNetwork:
         if host_ports_owner(pod_uid) in self._rules:
             await self._publish(lambda _: {host_ports_owner(pod_uid): NO_RULES})
         await self._links.detach(running, attachment or Attachment(pod_uid, "", ()))
-        await self._publish(lambda rules: rules.policies.detach(pod_uid))
+        await self._forget(pod_uid)
         metrics.DETACH_SECONDS.observe(self._clock.monotonic() - began)
         metrics.ATTACHED_PODS.set(len(self._links.attachments))
 
@@ -238,7 +252,11 @@ class PodNetwork:
 
         Until it is called, links of pods that an earlier run attached are left as they are.
         """
-        return await self._links.retain(pod_uids)
+        gone = self._cluster.pod_addresses.keys() - pod_uids
+        removed = await self._links.retain(pod_uids)
+        for uid in gone:
+            await self._forget(uid)
+        return removed
 
     # --- the cluster ------------------------------------------------------------------------------------------------
 
@@ -250,6 +268,8 @@ class PodNetwork:
         Raises:
             NetworkError: the kernel refused; the next sync tries again.
         """
+        if not self._cluster.informed:  # the first view replaces the rules that protect an earlier run's pods
+            self._cluster.pod_addresses = {**view.pod_addresses, **self._cluster.pod_addresses}
         self._cluster.view, self._cluster.informed = view, True
         async with self._syncing:
             if self._running is None:

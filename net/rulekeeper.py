@@ -13,6 +13,7 @@ from net.kernel.nft import NftError
 from net.kernel.ruleset import Change, Rules, Table
 from net.running import NetworkResources
 from net.services import iptables, ipvs
+from net.sourcecheck import SourceCheck
 from net.view import HostNetwork, Protection
 from steersman.clock import Clock
 from steersman_common.ipfamilies import FAMILIES, IPV4, Family
@@ -37,6 +38,7 @@ class RuleKeeper:
         self._families = {host.family: FamilyRules(host, cluster)}
         self._proxy = self._families[host.family].proxy  # only this proxy may use iptables, IPVS or relays
         self._needs_rewrite = False  # the kernel's state is unknown, so the next commit writes the whole table
+        self.source_check = SourceCheck()
         self.allowed_sources = Protection().allowed_sources
 
     async def start(self, pod_cidr: str, changed: set[str]) -> None:
@@ -54,6 +56,7 @@ class RuleKeeper:
             rules.table.apply(rules.for_sources(self.allowed_sources))
             rules.table.apply(await rules.for_view(changed | set(self._cluster.slices.services)))
         self._families, self._needs_rewrite = families, True
+        self._source_commands()
 
     async def install(self) -> None:
         """Write the rules after `start`, unless that would replace an earlier run's table before the first view."""
@@ -95,14 +98,27 @@ class RuleKeeper:
             await self._commit(commands)
         await self._delete_stale_connections(changes)
 
+    async def check_sources(self) -> None:
+        """Apply the source rules of new pods. Those of detached pods do no harm, so they are removed only now."""
+        if commands := self._source_commands():
+            await self._commit(commands)
+
+    def _source_commands(self) -> tuple[str, ...]:
+        if not self._cluster.informed:
+            return ()
+        self.source_check.follow(self._cluster.view.policies)
+        commands = self.source_check.update(self._cluster.pod_addresses)
+        return () if guards.BRIDGE_TABLE in self._resources().syncer.unsupported else commands
+
     async def sync(self, changed: Collection[str], began: float) -> None:
         """Apply the `changed` Services and the view's NetworkPolicies. `began` is the sync's start, for its metric."""
         changes = {}
         for family, rules in self._families.items():
             if by_owner := await rules.for_view(changed) | rules.for_sources(self.allowed_sources):
                 changes[family] = rules.table.apply(by_owner)
-        if changes or self._needs_rewrite:
-            commands = [command for change in changes.values() for command in change.commands]
+        commands = list(self._source_commands())
+        if changes or commands or self._needs_rewrite:
+            commands += [command for change in changes.values() for command in change.commands]
             if commands or self._needs_rewrite:
                 await self._commit(commands)
                 metrics.SYNC_SECONDS.observe(self._clock.monotonic() - began)
@@ -126,7 +142,11 @@ class RuleKeeper:
 
     def _tables(self) -> list[Table]:
         unused = [guards.unused_family(family) for family in FAMILIES if family not in self._families]
-        return [*(rules.whole() for rules in self._families.values()), *unused, guards.SWITCHED_FRAMES]
+        return [
+            *(rules.whole() for rules in self._families.values()),
+            *unused,
+            guards.bridge_table(self.source_check.table),
+        ]
 
     async def _commit(self, commands: Collection[str]) -> None:
         """Send commands to nftables, or everything when the kernel's state is in doubt."""

@@ -153,6 +153,7 @@ class NetworkView:
         proxy_ports: the ports on which the proxy listens for Ingresses and Gateways.
         node_endpoints: the Services that are served at this node's own addresses.
         custom_dns: the data of the ConfigMap `coredns-custom`.
+        pod_addresses: the addresses of this node's pods by UID, as in the agent's records.
     """
 
     nodes: Mapping[str, Node] = field(default_factory=dict)
@@ -164,3 +165,4 @@ class NetworkView:
     proxy_ports: frozenset[OpenPort] = frozenset()
     node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = field(default_factory=dict)
     custom_dns: Mapping[str, str] = field(default_factory=dict)
+    pod_addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)

@@ -17,6 +17,7 @@ from control.ingress.ownership import DOMAIN, RESERVED_HOSTS
 from steersman.errors import ApiError
 from steersman.types.ingress import Ingress
 from steersman_common.destinations import ALLOWED_CIDRS
+from steersman_common.podsources import ALLOWED_SOURCES
 
 
 def validate(request: Request, _view: View) -> ApiError | None:
@@ -32,11 +33,12 @@ def validate(request: Request, _view: View) -> ApiError | None:
             request.warnings.append(
                 f"annotation {RESERVED_HOSTS}: {host!r} is ignored: write a host like shop.example or *.shop.example"
             )
-    for cidr in listed(annotations.get(ALLOWED_CIDRS, "")):
-        try:
-            ipaddress.ip_network(cidr, strict=False)
-        except ValueError:
-            request.warnings.append(f"annotation {ALLOWED_CIDRS}: {cidr!r} is ignored: write a CIDR like 127.0.0.1/32")
+    for key in (ALLOWED_CIDRS, ALLOWED_SOURCES):
+        for cidr in listed(annotations.get(key, "")):
+            try:
+                ipaddress.ip_network(cidr, strict=False)
+            except ValueError:
+                request.warnings.append(f"annotation {key}: {cidr!r} is ignored: write a CIDR like 127.0.0.1/32")
     return None
 
 

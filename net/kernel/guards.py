@@ -9,30 +9,44 @@ from __future__ import annotations
 
 from typing import Final
 
-from net.kernel.ruleset import FixedChain, Table, any_link, table_name
+from net.kernel.ruleset import FixedChain, RuleTable, Table, any_link, table_name
 from net.plan import OWN_LINKS, POD_PREFIX
-from steersman_common.ipfamilies import Family
+from steersman_common.ipfamilies import FAMILIES, Family
 
 _FROM_POD: Final = f'iifname "{POD_PREFIX}*"'
 
-SWITCHED_FRAMES: Final = Table(
-    "bridge steersman",
-    {
+BRIDGE_TABLE: Final = "bridge steersman"
+
+
+def bridge_table(sources: RuleTable) -> Table:
+    """Return the table for the frames of pods. `sources` has the rules of `net.sourcecheck`."""
+    sender = "iifname . ether saddr"  # the bridge would send a neighbour's packets to a pod that uses its MAC address
+    chains = {
+        "other-sources": FixedChain(
+            "", (f"{sender} . arp saddr ip @own-ip accept", f"{sender} vmap @routers", "counter drop")
+        ),
         # Runs before br_netfilter, which Docker may turn on, and which switches Service packets after translating them.
         "unicast": FixedChain(
-            "type filter hook prerouting priority -300;", (f"meta pkttype other {_FROM_POD} counter drop",)
+            "type filter hook prerouting priority -300;",
+            (
+                f"meta pkttype other {_FROM_POD} counter drop",
+                *(f"{sender} . {family.ip} saddr @own-{family.ip} accept" for family in FAMILIES),
+                "iifname @checked goto other-sources",
+            ),
         ),
-        # Applications on one node may use IPv4 multicast or broadcast for discovery.
+        # Applications on one node may use IPv4 multicast or broadcast for discovery. A lab's pods have
+        # `route_localnet`, so they would take a loopback source for their own.
         "flooded": FixedChain(
             "type filter hook forward priority 0;",
             (
-                "ip daddr { 224.0.0.0/4, 255.255.255.255 } accept",
+                "ip daddr { 224.0.0.0/4, 255.255.255.255 } ip saddr != 127.0.0.0/8 accept",
                 f"meta pkttype {{ broadcast, multicast }} {_FROM_POD} counter drop",
             ),
         ),
-    },
-    optional=True,
-)
+    }
+    containers = {f"own-{family.ip}": f"ifname . ether_addr . {family.address_type}" for family in FAMILIES}
+    containers |= {"checked": "ifname", "routers": "ifname . ether_addr : verdict"}
+    return Table(BRIDGE_TABLE, chains, containers, sources, optional=True)
 
 
 def unused_family(family: Family) -> Table:

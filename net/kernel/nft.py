@@ -207,7 +207,7 @@ class TableSyncer:
     """Keeps the kernel's tables as desired. Create it and use it inside one `NamespaceThread`."""
 
     def __init__(self) -> None:
-        self._unsupported: set[str] = set()  # optional tables that the kernel has refused
+        self.unsupported: set[str] = set()  # optional tables that the kernel has refused
         self._nft = Nftables()
         self._foreign_change = False
         self._generation = -1  # the generation after our last transaction, if no other writer intervened
@@ -250,8 +250,8 @@ class TableSyncer:
         except NftError as error:
             if not table.optional:
                 raise
-            if table.name not in self._unsupported:
-                self._unsupported.add(table.name)
+            if table.name not in self.unsupported:
+                self.unsupported.add(table.name)
                 log.warning(
                     "cannot create the table %s, so pods with CAP_NET_RAW may bypass NetworkPolicies. "
                     "Run `steer doctor` on this node: %s",
@@ -259,6 +259,7 @@ class TableSyncer:
                     error,
                 )
             return False
+        self.unsupported.discard(table.name)
         return True
 
     def take_foreign_change(self) -> bool:

@@ -202,8 +202,6 @@ class Builder:
         addresses: Iterable[str],
         targets: list[Target],
         proxy: Target,
-        *,
-        strict: bool,
     ) -> None:
         """Add a port that is routed to this node's mesh proxy. A Service without a selector may exist only for routes."""
         if not targets and self._service.spec.selector:
@@ -212,8 +210,6 @@ class Builder:
         chain = self._syntax.name("service", self._service.namespace, self._service.name, protocol, port.port)
         self._chains[chain] = self._syntax.route(protocol, [proxy])
         self._targets.update((protocol, target.address, target.port) for target in (proxy, *local_targets))
-        for target in local_targets if strict else ():
-            self._elements["strict", f"{target.address} . {protocol} . {target.port}"] = ""
         for address in addresses:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
 

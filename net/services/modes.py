@@ -26,11 +26,12 @@ from net.services import iptables, ipvs
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.iptables import Iptables
 from net.services.ipvs import Ipvs
-from net.services.rules import cluster_addresses, rules_of
+from net.services.rules import cluster_addresses, is_proxied, rules_of, strict_ports
 from net.services.userspace import Userspace
 from net.view import HostNetwork, NodeEndpoint
 from steersman.types import Service
 from steersman_common.ipfamilies import IPV4
+from steersman_common.mesh import STRICT
 
 log = logging.getLogger(__name__)
 
@@ -59,6 +60,7 @@ class ServiceProxy:
         self._userspace: Userspace | None = None
         self._pending: list[str] = []  # iptables-restore lines that wait for `commit`
         self.mesh: Mapping[str, str] = {}  # mesh mode by Service key
+        self.pod_addresses: Mapping[str, str] = {}  # see `strict_ports`
         self.node_endpoints: Mapping[str, frozenset[NodeEndpoint]] = {}
         self._pod_cidr = ""
 
@@ -106,9 +108,11 @@ class ServiceProxy:
                 by_service[key] = build_rules()
             # IPVS only gets the packets for the main range, so nftables translates the addresses of further ServiceCIDRs.
             extra_addresses = self._further_addresses(service)
-            if extra_addresses:
-                elements = {**by_service[key].elements, **{("clusterips", address): "" for address in extra_addresses}}
-                by_service[key] = replace(by_service[key], elements=elements)
+            elements = {("clusterips", address): "" for address in extra_addresses}
+            if self.mesh.get(key) == STRICT and service is not None and is_proxied(service):
+                elements |= strict_ports(slices, self.pod_addresses)
+            if elements:
+                by_service[key] = replace(by_service[key], elements={**by_service[key].elements, **elements})
             if self._ipvs is not None:
                 location = {"node_name": self.host.node_name, "zone": zone, "dns_ip": self.host.dns_ip}
                 servers = (

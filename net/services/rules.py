@@ -27,7 +27,7 @@ Protocols are written as numbers: a host may have no /etc/protocols.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from net.ipam import gateway
@@ -38,7 +38,6 @@ from net.view import NodeEndpoint
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
-from steersman_common import mesh
 from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, family_of, parse_network
 
 SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
@@ -107,7 +106,7 @@ def rules_of(
         external_targets = through(port, nearest(targets_of(port, proxied_slices, node_name), node_name, zone))
         internal_targets = through(port, reached_inside(service, port, proxied_slices, node_name, zone))
         if meshed and port.protocol == "TCP":
-            builder.meshed_port(port, protocol, cluster_ips, internal_targets, proxy, strict=meshed == mesh.STRICT)
+            builder.meshed_port(port, protocol, cluster_ips, internal_targets, proxy)
         else:
             builder.port(port, protocol, cluster_ips, internal_targets)
         node_addresses = [
@@ -128,6 +127,22 @@ def rules_of(
                 family.select(node_addresses),
             )
     return builder.rules()
+
+
+def strict_ports(slices: Iterable[EndpointSlice], pod_addresses: Mapping[str, str]) -> dict[Element, str]:
+    """Return the elements that close a strict Service's ports on this node's pods, whether or not they are ready.
+
+    A pod can have a family that its Service lacks, so `pod_addresses` maps each of its addresses to the one to close.
+    """
+    return {
+        ("strict", f"{closed} . {PROTOCOLS['TCP']} . {port.port}"): ""
+        for endpoint_slice in slices
+        for endpoint in endpoint_slice.endpoints
+        for address in endpoint.addresses[:1]
+        if (closed := pod_addresses.get(canonical(address)))
+        for port in endpoint_slice.ports
+        if port.protocol == "TCP" and 0 < (port.port or 0) < 65536
+    }
 
 
 def is_proxied(service: Service) -> bool:

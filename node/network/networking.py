@@ -283,6 +283,11 @@ class Networking:
             proxy_ports=self._proxy_ports(),
             node_endpoints=node_endpoints,
             custom_dns=custom_dns.data if custom_dns is not None else {},
+            pod_addresses={
+                pod.uid: addresses
+                for pod in objects["Pod"].values()
+                if not pod.finished and (addresses := self._addresses.get(pod.uid))
+            },
         )
 
     def _policies(self) -> PolicyView:

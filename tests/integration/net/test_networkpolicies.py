@@ -6,14 +6,15 @@ import contextlib
 import socket
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from itertools import product
 from typing import Any
 
 import pytest
 
 from net.view import PolicyView
-from steersman.types import Namespace, Pod
+from steersman.types import EndpointSlice, Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
-from steersman_common.ipfamilies import family_of
+from steersman_common.ipfamilies import IPV4, IPV6, family_of
 from tests.integration.net.packets import answering, tcp, udp
 from tests.patience import PATIENCE_S, until
 
@@ -25,6 +26,8 @@ class Cluster:
 
     def __init__(self, world: Any) -> None:
         self.world = world
+        self.service_ip = world.family.first(("10.96.0.7", "fd00:10:96::7"))
+        self.mesh: dict[str, str] = {}
         self.pods: dict[str, tuple[Any, Pod]] = {}
         self.policies: dict[str, NetworkPolicy] = {}
         self.namespaces = {
@@ -75,7 +78,8 @@ class Cluster:
             if key not in here
         }
         view = PolicyView(dict(self.policies), here, peers, self.namespaces)
-        await host.network.sync(replace(self.world.view, policies=view))
+        addresses = {place.uid: place.addresses for place, _ in map(self.pods.get, here) if place is not host}
+        await host.network.sync(replace(self.world.view, policies=view, mesh=dict(self.mesh), pod_addresses=addresses))
 
     async def reaches(self, source: Any, address: str, port: int = 8080, how: Any = tcp) -> bool:
         with contextlib.suppress(OSError):
@@ -94,6 +98,12 @@ def _patiently(how: Any, address: str, port: int) -> Any:
         return channel.recv(100)
 
 
+@pytest.fixture(params=["ipv4", "dual"])
+def ip_family(request: pytest.FixtureRequest) -> str:
+    """The tests use a pod's last address, so a dual-stack cluster is tested over IPv6."""
+    return request.param
+
+
 @pytest.fixture
 async def cluster(world: Any) -> AsyncIterator[Cluster]:
     """A web server on the first host; clients beside it and on the second."""
@@ -110,17 +120,17 @@ FROM_FAR = {"podSelector": {"matchLabels": {"app": "far"}}}
 
 async def test_only_whom_a_rule_names_comes_in_at_its_port_also_through_a_service(cluster, world):
     web, near, far = cluster.web, cluster.near, cluster.far
-    world.service("web", "10.96.0.7", 80, [web], 8080)
+    world.service("web", cluster.service_ip, 80, [web], 8080)
     await cluster.sync()
     assert await cluster.reaches(near, web.address)
     await cluster.policy(
         "p", podSelector={"matchLabels": {"app": "web"}}, ingress=[{"from": [FROM_FAR], "ports": [{"port": "http"}]}]
     )
     assert await cluster.reaches(far, web.address)
-    assert await cluster.reaches(far, "10.96.0.7", 80)
+    assert await cluster.reaches(far, cluster.service_ip, 80)
     assert not await cluster.reaches(far, web.address, 9090)
     assert not await cluster.reaches(near, web.address)
-    assert not await cluster.reaches(near, "10.96.0.7", 80)
+    assert not await cluster.reaches(near, cluster.service_ip, 80)
     assert (await world.in_netns(world.hosts[0].netns, tcp, web.address, 8080))[0] == "web", "its node probes it"
     late = await cluster.pod("late", world.hosts[1], app="far")
     assert await cluster.reaches(late, web.address)
@@ -133,7 +143,8 @@ async def test_egress_is_kept_to_blocks_and_pods(cluster, world):
     web, near, far = cluster.web, cluster.near, cluster.far
     async with answering(world, far.netns, 53, "dns", socket.SOCK_DGRAM):
         assert await cluster.reaches(near, far.address, 53, udp)
-        block = {"ipBlock": {"cidr": "10.244.0.0/16", "except": [f"{far.address}/32"]}}
+        all_pods = world.family.first(("10.244.0.0/16", "fd00:10:244::/48"))
+        block = {"ipBlock": {"cidr": all_pods, "except": [f"{far.address}/{world.family.bits}"]}}
         subject = {"matchLabels": {"app": "near"}}
         await cluster.policy("out", podSelector=subject, policyTypes=["Egress"], egress=[{"to": [block]}])
         assert await cluster.reaches(near, web.address)
@@ -155,12 +166,12 @@ async def test_a_pod_is_protected_from_its_first_moment(cluster, world):
 
 
 async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(cluster, world):
-    world.service("web", "10.96.0.7", 80, [cluster.web], 7070)
+    world.service("web", cluster.service_ip, 80, [cluster.web], 7070)
     await cluster.sync()
 
     def listen() -> socket.socket:
-        channel = socket.socket()
-        channel.bind(("0.0.0.0", 7070))
+        channel = socket.socket(world.family.socket_family)
+        channel.bind(("", 7070))
         channel.listen(8)
         return channel
 
@@ -169,7 +180,7 @@ async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(
 
     server = await world.in_netns(cluster.web.netns, listen)
     opened = []
-    for pod, address, port in ((cluster.near, "10.96.0.7", 80), (cluster.far, cluster.web.address, 7070)):
+    for pod, address, port in ((cluster.near, cluster.service_ip, 80), (cluster.far, cluster.web.address, 7070)):
         client = await world.in_netns(pod.netns, connect, address, port)
         opened.append((client, server.accept()[0]))
     (near, near_server), (far, far_server) = opened
@@ -198,9 +209,28 @@ async def test_an_agent_that_starts_again_finds_its_rules_right(cluster, world):
     assert not await cluster.reaches(cluster.near, cluster.web.address)
     host.network = host.make_network()
     await host.network.start(host.pod_cidr)
+    await cluster.sync()
+    assert not await cluster.reaches(cluster.near, cluster.web.address), "also before the pods are attached again"
     for pod in (cluster.web, cluster.near):
-        await host.network.attach(pod.uid, f"/run/netns/{pod.netns}", pod.address)
+        await host.network.attach(pod.uid, f"/run/netns/{pod.netns}", pod.addresses[0], (), *pod.addresses[1:])
     await cluster.sync()
     assert not await cluster.reaches(cluster.near, cluster.web.address)
     assert await cluster.reaches(cluster.far, cluster.web.address)
     assert await host.network.repair() == 0, "what is there is what should be"
+
+
+@pytest.mark.parametrize("ip_family", ["dual"])
+@pytest.mark.parametrize(("family", "is_ready"), [(IPV4, True), (IPV6, False)], ids=["IPv4", "IPv6-unready"])
+async def test_the_strict_mesh_closes_every_address_of_a_pod(cluster, world, family, is_ready):
+    web = cluster.web
+    world.family, web.address = family, family.first(web.addresses)
+    world.service("web", family.first(("10.96.0.7", "fd00:10:96::7")), 80, [web], 8080)
+    endpoint_slice = world.slices["default/web-a"].to_dict()
+    endpoint_slice["endpoints"][0]["conditions"] = {"ready": is_ready}
+    world.slices["default/web-a"] = EndpointSlice.from_dict(endpoint_slice)
+    for mode in ("strict", "enabled"):
+        cluster.mesh["default/web"] = mode
+        await cluster.sync()
+        for client, address in product((cluster.near, cluster.far), web.addresses):
+            assert await cluster.reaches(client, address) == (mode == "enabled")
+            assert await cluster.reaches(client, address, 9090), "a port that the Service does not have"

@@ -355,7 +355,6 @@ def test_clients_of_the_mesh_come_to_the_proxy_even_if_they_are_endpoints():
         return rules_of(make_service(), pieces, **where, meshed=mode)
 
     assert only_chain(meshed("enabled")) == ("meta l4proto 6 dnat ip to 10.244.1.1:15001",)
-    assert {key for container, key in meshed("strict").elements if container == "strict"} == {"10.244.1.5 . 6 . 8080"}
 
 
 def test_with_local_traffic_a_node_keeps_to_its_last_endpoints_while_they_end():
