@@ -43,6 +43,7 @@ from steersman.transport import GrpcTransport
 from steersman.types import EndpointSlice, Node, Pod, Service
 from steersman_common import logs
 from steersman_common.annotations import PUBLISH_ON_LOCALHOST
+from steersman_common.holders import held_ports
 from steersman_common.ipfamilies import families_of, family_of, pod_cidrs
 
 log = logging.getLogger("lab.services")
@@ -100,6 +101,7 @@ def listeners(
         balancers = [ingress.ip for ingress in service.status.load_balancer.ingress if topology.is_balancer(ingress.ip)]
         if service.key == proxyservice.KEY:  # also publish Ingresses at the node port address, which is predictable
             balancers.append(topology.node_port_address)
+        held = {address: held_ports(service, address) for address in balancers}
         sticky = service.spec.session_affinity == "ClientIP"
         service_slices = proxied(slices_by_service.get(service.key, ()), families_of(service)[0])
         for port in service.spec.ports:
@@ -109,7 +111,7 @@ def listeners(
             backends = Backends(service.key, endpoints, sticky)
             if port.node_port:
                 by_listener.setdefault(Listener(topology.node_port_address, port.node_port, port.protocol), backends)
-            for address in balancers:
+            for address in (address for address in balancers if port in held[address]):
                 by_listener.setdefault(
                     Listener(address, port.port, port.protocol), replace(backends, sources=source_ranges(service))
                 )

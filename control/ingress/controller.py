@@ -23,6 +23,7 @@ from control.ingress.acme import requests as certificate_requests
 from control.ingress.acme.issuer import Issuer
 from control.ingress.acme.settings import AcmeSettings
 from control.ingress.gateway.addresses import Addressing
+from control.ingress.gateway.listeners import holds
 from control.ingress.gateway.statuses import Status
 from control.ingress.gateway.translation import GatewayInputs, Outcome, Refusal, Translator
 from control.ingress.gatewayobjects import GatewayObjects, Lookup
@@ -239,7 +240,13 @@ class IngressController:
             ]
         )
         assignment = gateways.assignment
-        self._ledger = Ledger(ownership.seniority, assignment.users, frozenset(reach.legacy), assignment.proxy_ports)
+        self._ledger = Ledger(
+            ownership.seniority,
+            assignment.users,
+            frozenset(reach.legacy),
+            assignment.proxy_ports,
+            holds(gateways.listeners),
+        )
         if claims or ports or self._ledger_store.exists:
             await self._ledger_store.save(replace(self._ledger, seniority=ownership.contested_seniority()))
         await self._keep_services(gateways)
@@ -334,7 +341,8 @@ class IngressController:
         nodes = {entry.address for node in self._feeds.nodes.list() for entry in node.addresses}
         proxy_ports = self._ledger.proxy_ports if self._ledger is not None else {}
         addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, self._gateway_services.problems)
-        inputs = GatewayInputs(objects, self._lookup, labels, addressing, claims, port_users, self._refusals)
+        held = self._ledger.listeners if self._ledger is not None else None
+        inputs = GatewayInputs(objects, self._lookup, labels, addressing, claims, port_users, self._refusals, held)
         try:
             self._outcome = WATCHDOG.call(None, self._translator.translate, inputs, rfc3339(self._clock.now()))
         except Exception:

@@ -19,6 +19,7 @@ log = logging.getLogger(__name__)
 
 NAMESPACE, NAME, KEY = "kube-system", "ingress-claims", "claims.json"
 MAX_CLAIMS: Final = 25_000  # only the earliest claims are stored, because a ConfigMap holds 1 MiB
+MAX_LISTENERS: Final = 5_000  # above this, the next leader decides between ListenerSets by age
 
 
 class Ledger(msgspec.Struct, frozen=True):
@@ -29,12 +30,14 @@ class Ledger(msgspec.Struct, frozen=True):
         ports: the protocol and the user of each Gateway port (`control.ingress.gateway.portassignment`).
         legacy_backends: backends that NetworkPolicies would have cut off at the upgrade (`control.ingress.reach`).
         proxy_ports: the ports behind the Gateways' own addresses (`control.ingress.gateway.addresses`).
+        listeners: the listeners that ListenerSets hold (`control.ingress.gateway.listeners`). None before version 0.5.
     """
 
     seniority: dict[str, int] = {}
     ports: dict[str, str] = {}
     legacy_backends: frozenset[str] = frozenset()
     proxy_ports: dict[str, int] = {}
+    listeners: frozenset[str] | None = None
 
 
 class LedgerStore:
@@ -65,6 +68,8 @@ class LedgerStore:
     async def save(self, ledger: Ledger) -> None:
         """Write the ledger if it changed. A failure is logged, and the next call tries again."""
         ledger = msgspec.structs.replace(ledger, seniority=dict(islice(ledger.seniority.items(), MAX_CLAIMS)))
+        if len(ledger.listeners or ()) > MAX_LISTENERS:
+            ledger = msgspec.structs.replace(ledger, listeners=None)
         if ledger == self._stored:
             return
         config_map = {

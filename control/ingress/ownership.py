@@ -34,6 +34,7 @@ from control.ingress.claims import (
 )
 from control.ingress.rules import ALL, LAST, covering
 from steersman.types import KubeObject
+from steersman_common.holders import holders_first
 
 RESERVED_HOSTS: Final = "steersman.io/reserved-hosts"  # an annotation of a Namespace: hosts and wildcards
 DOMAIN: Final = re.compile(r"\*|(\*\.)?[-a-z0-9]+(\.[-a-z0-9]+)*")
@@ -113,7 +114,7 @@ class Ownership:
         self._contested = _contested(claims)
         self._contested_keys: set[str] = set()
         number = max((previous or {}).values(), default=LEGACY)
-        for claim in sorted(claims, key=self._decision_order):
+        for claim in self._decision_order(claims):
             since = LEGACY if previous is None else previous.get(claim.key, self.seniority.get(claim.key))
             if since is None:
                 since = number = number + 1
@@ -168,17 +169,21 @@ class Ownership:
 
     # --- deciding ---
 
-    def _decision_order(self, claim: Claim) -> tuple[int | float | str, ...]:
-        """Return the sort key for deciding claims.
+    def _decision_order(self, claims: Iterable[Claim]) -> list[Claim]:
+        """Served claims come first, then new claims of the namespaces that are on the host already. Canaries are last."""
+        known = self._previous or {}
 
-        Served claims come first, then new claims of the namespaces that are on the host already. Canaries are last.
-        """
-        metadata, known, never = claim.source.obj.metadata, self._previous or {}, float("inf")
-        since = LEGACY if self._previous is None else known.get(claim.key, never)
-        if since != never:
-            return claim.kind == CANARY, since, 0, 0, metadata.creation_timestamp
-        tenure = known.get(digest(claim.namespace, claim.domain), never)
-        return claim.kind == CANARY, since, tenure, int(metadata.resource_version or 0), metadata.creation_timestamp
+        def seniority(claim: Claim) -> int | None:
+            return LEGACY if self._previous is None else known.get(claim.key)
+
+        def arrival(claim: Claim) -> tuple[float, int, str]:
+            metadata = claim.source.obj.metadata
+            if seniority(claim) is not None:
+                return 0, 0, metadata.creation_timestamp
+            tenure = known.get(digest(claim.namespace, claim.domain), math.inf)
+            return tenure, int(metadata.resource_version or 0), metadata.creation_timestamp
+
+        return sorted(holders_first(sorted(claims, key=arrival), seniority), key=lambda claim: claim.kind == CANARY)
 
     def _decide(self, claim: Claim, since: int) -> None:
         """Refuse a claim, or grant it with the seniority `since`."""

@@ -38,6 +38,7 @@ from net.view import NodeEndpoint
 from steersman.types import EndpointSlice, Service
 from steersman.types.apps import EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
+from steersman_common.holders import held_ports
 from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, family_of, parse_network
 
 SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
@@ -90,7 +91,7 @@ def rules_of(
     cluster_ips = cluster_addresses(service, dns_ip, family)
     proxy = Target(gateway(pod_cidr), OUTBOUND, local=True)
     external_ips = family.addresses(spec.external_ips)
-    balancers = [address for address in family.select(balancer_addresses(service)) if address not in external_ips]
+    held = {address: held_ports(service, address) for address in family.select(balancer_addresses(service))}
     builder = Builder(
         service,
         affinity(service),
@@ -112,6 +113,7 @@ def rules_of(
         node_addresses = [
             served.address for served in node_endpoints if (served.protocol, served.port) == (port.protocol, port.port)
         ]
+        balancers = [address for address, ports in held.items() if port in ports and address not in external_ips]
         if external_ips or balancers or node_addresses or port.node_port:
             local = None
             if spec.external_traffic_policy == "Local":

@@ -22,22 +22,24 @@ import datetime as dt
 import ipaddress
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.network import metallb
 from control.controllers.network.addresspool import AddressPool
+from control.controllers.network.allocations import Allocations
 from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
 from steersman.errors import ApiError
 from steersman.manifests import Document
 from steersman.types import Namespace, Service
+from steersman.types.core import LoadBalancerIngress
 from steersman_common import nodebalancer
 from steersman_common.annotations import ANNOUNCED_BY
 from steersman_common.foreign.values import sharing_key
-from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, families_of, family_of
+from steersman_common.ipfamilies import IPV4, IPV6, Family, canonical, families_of
 
 NAME: Final = "service-lb-controller"
 CLASS: Final = "steersman.io/load-balancer"  # the spec.loadBalancerClass that selects this controller
@@ -58,6 +60,7 @@ class View:
         outdated: keys of the Services whose address this controller assigned, and that the pool no longer contains.
         on_nodes: whether Services are served at the nodes' addresses if there is no pool.
         sharing: whether MetalLB's sharing keys apply.
+        external: the Services with `externalIPs`.
     """
 
     services: tuple[Service, ...]
@@ -66,6 +69,7 @@ class View:
     outdated: frozenset[str] = frozenset()
     on_nodes: bool = False
     sharing: bool = False
+    external: tuple[Service, ...] = ()
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - required by the Controller interface
@@ -81,26 +85,40 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - require
     if not view.pool:
         _warn_no_pool(managed, view, plan)
         return plan.result()
-    allocations = _Allocations()
-    for service in load_balancers:
-        for address in addresses(service):
-            allocations.add(address, service)
-    for service in sorted(
-        managed,
-        key=lambda service: (not service.spec.load_balancer_ip, service.metadata.creation_timestamp, service.key),
-    ):
-        if not service.deleting:
-            _assign(service, view, allocations, plan)
+    allocations = Allocations(load_balancers, view.external)
+    managed.sort(
+        key=lambda service: (not service.spec.load_balancer_ip, service.metadata.creation_timestamp, service.key)
+    )
+    choices = [
+        (service, *_assign(service, view, allocations, plan)) for service in managed if not _is_foreign(service, view)
+    ]
+    for service, chosen, problems in choices:
+        entries = [_entry(address, service, allocations) for address in chosen]
+        outdated, before = service.key in view.outdated, service.status.load_balancer.ingress
+        if is_new := {entry.ip: entry.ports for entry in entries} != {entry.ip: entry.ports for entry in before}:
+            patch = _replacement(service, entries, view.pool) if outdated else _status_patch(service, entries)
+            plan.add(patch, f"assign {', '.join(chosen) or 'no address'} to {service.key}")
+        for problem in problems if outdated or is_new or service.key in view.changed else ():
+            text = f'Failed to allocate IP for "{service.key}": {problem}'
+            plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
     return plan.result()
 
 
-def _assign(service: Service, view: View, allocations: _Allocations, plan: Plan) -> None:
-    """Give a Service the addresses that it lacks, and withdraw those that it may no longer have."""
-    requested, assigned, outdated = _requested(service), addresses(service), service.key in view.outdated
-    is_foreign = not outdated and any(address not in view.pool for address in assigned)
-    if is_foreign and requested in ("", *assigned):
-        return
-    families, chosen, problems = _families(service, view.pool), [], []
+def _is_foreign(service: Service, view: View) -> bool:
+    """Whether somebody else assigned the Service's address."""
+    assigned = addresses(service)
+    is_outside = service.key not in view.outdated and any(address not in view.pool for address in assigned)
+    return is_outside and _requested(service) in ("", *assigned)
+
+
+def _assign(service: Service, view: View, allocations: Allocations, plan: Plan) -> tuple[list[str], list[str]]:
+    """Return a Service's addresses, and why it lacks an address or a port. It leaves an address where it has no port."""
+    requested, outdated = _requested(service), service.key in view.outdated
+    assigned = [address for address in addresses(service) if allocations.granted(address, service)]
+    problems = [conflict for address in addresses(service) if (conflict := allocations.port_conflict(address, service))]
+    if service.deleting:
+        return assigned, []
+    families, chosen = _families(service, view.pool), []
     for family in families:
         pool = view.pool.of(family)
         request = requested if len(families) == 1 else family.first([requested])
@@ -111,14 +129,9 @@ def _assign(service: Service, view: View, allocations: _Allocations, plan: Plan)
                 kept = [shared or _choose(service, request, pool, allocations)]
                 allocations.add(kept[0], service)
             except NoAddressError as error:
-                problems.append(error if pool else f"--load-balancer-addresses has no {family.name} range")
+                problems.append(str(error) if pool else f"--load-balancer-addresses has no {family.name} range")
         chosen += kept
-    if set(chosen) != set(assigned):
-        patch = _replacement(service, chosen, view.pool) if outdated else _status_patch(service, chosen)
-        plan.add(patch, f"assign {', '.join(chosen) or 'no address'} to {service.key}")
-    for problem in problems if outdated or service.key in view.changed else ():
-        text = f'Failed to allocate IP for "{service.key}": {problem}'
-        plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
+    return chosen, list(dict.fromkeys(problems))
 
 
 def _requested(service: Service) -> str:
@@ -180,33 +193,7 @@ def _warn_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
 # --- choosing ---------------------------------------------------------------------------------------------------------
 
 
-@dataclass(slots=True)
-class _Allocations:
-    """The Services that use each address."""
-
-    by_address: dict[str, dict[str, Service]] = field(default_factory=dict)
-
-    def add(self, address: str, service: Service) -> None:
-        self.by_address.setdefault(address, {})[service.key] = service
-
-    def conflict(self, address: str, service: Service) -> str:
-        """Return why a Service cannot share an address with its current users, or "" if it can."""
-        for key, other in self.by_address.get(address, {}).items():
-            if key == service.key:
-                continue
-            for port in sorted(_ports(other) & _ports(service)):
-                return f"{key} already uses port {port[1]}/{port[0]} on {address}"
-            if family_of(address) is IPV6 and IPV4 in (*families_of(service), *families_of(other)):
-                return f"{key} already uses {address}: dual-stack Services cannot share an IPv6 address"
-            if not _can_share(other, service):
-                return (
-                    f"{key} already uses {address}: with externalTrafficPolicy Local, Services can share an address "
-                    "only if they select the same pods"
-                )
-        return ""
-
-
-def _shared(service: Service, pool: AddressPool, allocations: _Allocations, plan: Plan) -> str:
+def _shared(service: Service, pool: AddressPool, allocations: Allocations, plan: Plan) -> str:
     """Return the address of a Service with the same sharing key, or "". A conflict is reported as an event."""
     key, conflict = sharing_key(service.metadata.annotations), ""
     for address, users in allocations.by_address.items() if key else ():
@@ -221,7 +208,7 @@ def _shared(service: Service, pool: AddressPool, allocations: _Allocations, plan
     return ""
 
 
-def _choose(service: Service, requested: str, pool: AddressPool, allocations: _Allocations) -> str:
+def _choose(service: Service, requested: str, pool: AddressPool, allocations: Allocations) -> str:
     """Return the requested address, a free one or a shared one. Raise NoAddressError if there is none."""
     if requested:
         if requested not in pool:
@@ -230,7 +217,7 @@ def _choose(service: Service, requested: str, pool: AddressPool, allocations: _A
             raise NoAddressError(conflict)
         return requested
     for address in pool:
-        if address not in allocations.by_address:
+        if address not in allocations.by_address and not allocations.conflict(address, service):
             return address
     for address in pool:
         if not allocations.conflict(address, service):
@@ -238,25 +225,19 @@ def _choose(service: Service, requested: str, pool: AddressPool, allocations: _A
     raise NoAddressError(f"every address in --load-balancer-addresses {pool.text} is already in use on these ports")
 
 
-def _ports(service: Service) -> set[tuple[str, int]]:
-    return {(port.protocol, port.port) for port in service.spec.ports}
-
-
-def _can_share(service: Service, other: Service) -> bool:
-    """Return whether one node can serve both Services. With the Local policy, they must select the same pods."""
-    return "Local" not in (service.spec.external_traffic_policy, other.spec.external_traffic_policy) or (
-        service.namespace == other.namespace and service.spec.selector == other.spec.selector
-    )
-
-
 # --- writing ----------------------------------------------------------------------------------------------------------
 
 
-def _status_patch(service: Service, chosen: Sequence[str]) -> Patch:
-    balancer: dict[str, Any] = {"ingress": [{"ip": address, "ipMode": mode_of(address)} for address in chosen] or None}
-    event = (
-        RecordEvent(reference(service), NORMAL, "IPAllocated", f"Assigned IP {json.dumps(chosen)}") if chosen else None
-    )
+def _entry(address: str, service: Service, allocations: Allocations) -> LoadBalancerIngress:
+    ports = allocations.granted(address, service) if len(allocations.by_address[address]) > 1 else ()
+    return LoadBalancerIngress(ip=address, ip_mode=mode_of(address), ports=ports)
+
+
+def _status_patch(service: Service, entries: Sequence[LoadBalancerIngress]) -> Patch:
+    balancer: dict[str, Any] = {"ingress": [entry.to_dict() | {"ipMode": entry.ip_mode} for entry in entries] or None}
+    chosen, event = [entry.ip for entry in entries], None
+    if chosen and set(chosen) != set(addresses(service)):
+        event = RecordEvent(reference(service), NORMAL, "IPAllocated", f"Assigned IP {json.dumps(chosen)}")
     return Patch(
         Service,
         service.name,
@@ -269,13 +250,14 @@ def _status_patch(service: Service, chosen: Sequence[str]) -> Patch:
     )
 
 
-def _replacement(service: Service, chosen: Sequence[str], pool: AddressPool) -> Patch:
-    """Replace an address that is outside the pool. If `chosen` is empty, the Service is left without one."""
+def _replacement(service: Service, entries: Sequence[LoadBalancerIngress], pool: AddressPool) -> Patch:
+    """Replace an address that is outside the pool. If `entries` is empty, the Service is left without one."""
+    chosen = [entry.ip for entry in entries]
     outcome = f"replaced by {', '.join(chosen)}. Update clients and DNS records" if chosen else "withdrawn"
     outside = ", ".join(address for address in addresses(service) if address not in pool)
     text = f"{outside} is not in --load-balancer-addresses {pool.text}, so it was {outcome}"
     event = RecordEvent(reference(service), WARNING, "AddressOutsidePool", text)
-    return replace(_status_patch(service, chosen), revision=service.metadata.resource_version, done=event)
+    return replace(_status_patch(service, entries), revision=service.metadata.resource_version, done=event)
 
 
 def _clear_announcer(service: Service) -> Patch:
@@ -298,7 +280,7 @@ class LoadBalancerController(Controller[str, View]):
     reconcile = staticmethod(reconcile)
 
     def __init__(self, context: ControllerContext, options: Options) -> None:
-        self._services = context.cache(Service, balanced=balanced)
+        self._services = context.cache(Service, balanced=balanced, external=_external)
         self._namespaces = context.cache(Namespace)
         self._metallb = metallb.Requests(context)
         self._client = context.client
@@ -307,9 +289,13 @@ class LoadBalancerController(Controller[str, View]):
 
     def watch(self, enqueue: Enqueue) -> None:
         def changed(old: Service | None, new: Service | None) -> None:
-            if not any(service is not None and balanced(service) for service in (old, new)):
+            if not any(service is not None and (balanced(service) or _external(service)) for service in (old, new)):
                 return
-            if new is not None and (old is None or self._metallb.resolve(old).spec != self._metallb.resolve(new).spec):
+            if (
+                new is not None
+                and balanced(new)
+                and (old is None or self._metallb.resolve(old).spec != self._metallb.resolve(new).spec)
+            ):
                 self._changed.add(new.key)
             enqueue(ALL, self._services.change_revision)
 
@@ -321,7 +307,10 @@ class LoadBalancerController(Controller[str, View]):
         changed = frozenset(self._changed)
         outdated = frozenset([service.key for service in services if await self._is_outdated(service)])
         self._changed -= changed
-        return View(services, self._pool, changed, outdated, is_on_nodes(self._namespaces), self._metallb.enabled)
+        external = tuple(self._services.by_index("external", key))
+        return View(
+            services, self._pool, changed, outdated, is_on_nodes(self._namespaces), self._metallb.enabled, external
+        )
 
     async def _is_outdated(self, service: Service) -> bool:
         """Whether the Service has an address that this controller assigned and the pool no longer contains."""
@@ -345,6 +334,10 @@ def has_assigned(document: Document) -> bool:
         and "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
         for entry in document["metadata"].get("managedFields", ())
     )
+
+
+def _external(service: Service) -> tuple[str, ...]:
+    return (ALL,) if service.spec.external_ips else ()
 
 
 def balanced(service: Service) -> tuple[str, ...]:

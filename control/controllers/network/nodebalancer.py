@@ -25,6 +25,7 @@ from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, P
 from steersman.types import EndpointSlice, Namespace, Node, Service
 from steersman.types.core import LoadBalancerIngress, PortStatus, ServicePort
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, disabled_nodes
+from steersman_common.holders import holders_first
 from steersman_common.ipfamilies import FAMILIES, canonical, families_of
 from steersman_common.nodebalancer import (
     NO_NODE,
@@ -135,14 +136,17 @@ def _port_owners(services: list[Service]) -> dict[str, str]:
 
     The current owner has priority, then the proxies' Service, then the oldest Service.
     """
+    held = {
+        (_name(port), service.key): 0
+        for service in services
+        for entry in service.status.load_balancer.ingress
+        for port in entry.ports
+    }
+    services = sorted(services, key=lambda service: service.key != PROXY_SERVICE)
+    requests = [(_name(port), service.key) for service in services for port in service.spec.ports]
     owners: dict[str, str] = {}
-    for service in services:
-        served = {_name(port) for entry in service.status.load_balancer.ingress for port in entry.ports}
-        for name in served & set(map(_name, service.spec.ports)):
-            owners.setdefault(name, service.key)
-    for service in sorted(services, key=lambda service: service.key != PROXY_SERVICE):
-        for port in service.spec.ports:
-            owners.setdefault(_name(port), service.key)
+    for name, key in holders_first(requests, held.get):
+        owners.setdefault(name, key)
     return owners
 
 

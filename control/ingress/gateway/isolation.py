@@ -5,10 +5,15 @@ It applies to Gateways with their own address. The shared tables have the routes
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 
+from control.ingress.claims import Source
+from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.listeners import ListenerState
+from control.ingress.gateway.references import Problem
+from control.ingress.gateway.views import AnyRoute
 from control.ingress.rules import covering
 from steersman.types.proxy import LISTENER_HEADER, RequestMatch, Route, TextMatch
 
@@ -39,3 +44,26 @@ def by_table(listeners: Iterable[ListenerState]) -> dict[str, ListenerDomains]:
         if entry.own is not None and entry.serves and entry.carries_http:
             tables.setdefault(entry.route_table, ListenerDomains(entry.terminates)).domains.add(entry.domain)
     return tables
+
+
+def refuse_takeovers(
+    listeners: Sequence[ListenerState], held: Collection[str], routes: Iterable[tuple[AnyRoute, RouteAttachment]]
+) -> None:
+    """Refuse each new listener of a ListenerSet that would take a host from another namespace's route."""
+    new: dict[tuple[str, str], ListenerState] = {}
+    established = []
+    for entry in listeners:
+        if entry.owner is entry.gateway or entry.hold_key in held:
+            established.append(entry)
+        elif entry.own is not None and entry.conflict is None:
+            new[entry.route_table, entry.domain] = entry
+    tables = by_table(established)
+    for route, attachment in routes if new else ():
+        for entry, domains in attachment.listeners:
+            table = tables.get(entry.route_table)
+            for domain in (domain for domain in domains if table and table.listener_of(domain) == entry.domain):
+                for narrower in takewhile(entry.domain.__ne__, covering(domain)):
+                    rival = new.get((entry.route_table, narrower))
+                    if rival is not None and not Source(route, entry.source.gateways).trusts(rival.source):
+                        message = f"a route in namespace {route.namespace} already uses {domain} on this port"
+                        rival.conflict = Problem("HostnameConflict", message)

@@ -1,15 +1,16 @@
 """Validates listeners: which routes may attach to each, its certificates, and why it is rejected.
 
-A Gateway's own listeners take precedence over those of its ListenerSets, and older ListenerSets over newer ones.
+A Gateway's own listeners take precedence over those of its ListenerSets. Among those, a namespace keeps the port and
+hostname that it holds. Otherwise the older ListenerSet wins.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from control.ingress.claims import Source
+from control.ingress.claims import Source, digest
 from control.ingress.gateway.addresses import OwnAddress, private_table
 from control.ingress.gateway.conditions import condition
 from control.ingress.gateway.definitions import GROUP
@@ -18,6 +19,7 @@ from control.ingress.gateway.views import Gateway, Listener, ListenerSet, RouteN
 from control.ingress.rules import ALL
 from steersman.selectors import from_label_selector
 from steersman.types.proxy import Chain, ClientValidation, Port
+from steersman_common.holders import holders_first
 
 KINDS: Final[Mapping[str, tuple[str, ...]]] = {  # protocol -> the kinds of its routes
     "HTTP": ("HTTPRoute", "GRPCRoute"),
@@ -110,6 +112,11 @@ class ListenerState:
         return carries if carries in ("http", "tls") else f"{carries}/{self.owner.namespace}"
 
     @property
+    def hold_key(self) -> str:
+        """Identifies the port and hostname that the listener's namespace holds at this Gateway."""
+        return digest(self.gateway.key, self.owner.namespace, self.port_name, self.port_user, self.domain)
+
+    @property
     def source(self) -> Source:
         return Source(self.owner, frozenset((self.gateway.namespace, self.owner.namespace)))
 
@@ -155,20 +162,27 @@ class ListenerState:
 
 
 def validate_listeners(
-    gateway: Gateway, sets: Iterable[ListenerSet], references: References, own: OwnAddress | None
+    gateway: Gateway, sets: Iterable[ListenerSet], references: References, own: OwnAddress | None, held: Collection[str]
 ) -> list[ListenerState]:
     """Validate the listeners of a Gateway and its ListenerSets, and detect conflicts between them."""
     owners: list[Gateway | ListenerSet] = [gateway, *sets]
     entries = [ListenerState(owner, gateway, listener, own) for owner in owners for listener in owner.spec.listeners]
-    for index, entry in enumerate(entries):
+    ranked = holders_first(entries, lambda entry: 0 if entry.owner is gateway or entry.hold_key in held else None)
+    for index, entry in enumerate(ranked):
         _validate(entry, references)
-        for earlier in entries[:index]:
+        for earlier in ranked[:index]:
             problem = _conflict(earlier, entry)
             if problem is not None:
                 entry.conflict = entry.conflict or problem
                 if earlier.owner is entry.owner is gateway:  # within a Gateway, neither listener wins
                     earlier.conflict = earlier.conflict or problem
     return entries
+
+
+def holds(listeners: Iterable[ListenerState]) -> frozenset[str]:
+    """Return the `hold_key` of each accepted listener of a ListenerSet."""
+    accepted = (entry for entry in listeners if entry.conflict is None and entry.refused is None)
+    return frozenset(entry.hold_key for entry in accepted if entry.owner is not entry.gateway)
 
 
 def _validate(entry: ListenerState, references: References) -> None:

@@ -13,6 +13,7 @@ from typing import Final
 from control.ingress.gateway.addresses import PROXY_PORTS, OwnAddress, free_proxy_port
 from control.ingress.gateway.listeners import PORT_PROTOCOLS, ListenerState
 from control.ingress.gateway.references import Problem
+from steersman_common.holders import holders_first
 from steersman_common.nodebalancer import RESERVED_PORTS
 
 RESERVED: Final = RESERVED_PORTS | {53}  # a proxy listens on all addresses, including that of the cluster's DNS
@@ -90,7 +91,9 @@ def _share(
 ) -> None:
     """Assign the ports of the shared address, previous users first, and record conflicts between namespaces."""
     valid = [entry for entry in listeners if entry.conflict is None and entry.refused is None]
-    for entry in sorted(valid, key=lambda entry: previous_users.get(entry.port_name) != entry.port_user):
+    for entry in holders_first(
+        valid, lambda entry: 0 if previous_users.get(entry.port_name) == entry.port_user else None
+    ):
         _claim(entry, claims, proxy_ports)
     for entry in valid:
         if entry.refused is None:

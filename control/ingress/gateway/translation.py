@@ -60,6 +60,7 @@ class GatewayInputs:
         claims: the ports that Ingresses use, and their protocols.
         port_users: `Assignment.users` of the previous translation.
         refusals: each object's claims that conflict with another namespace's, by kind and key.
+        held_listeners: `listeners.holds` of the previous translation, or None if that is not known.
     """
 
     objects: Mapping[type[GatewayObject], Sequence[Any]]
@@ -69,6 +70,7 @@ class GatewayInputs:
     claims: Claims = field(default_factory=dict)
     port_users: Mapping[str, str] = field(default_factory=dict)
     refusals: Mapping[tuple[str, str], Refusal] = field(default_factory=dict)
+    held_listeners: frozenset[str] | None = None
 
     def all(self, kind: type[GatewayObject]) -> Sequence[Any]:
         """Return the objects of a kind, oldest first."""
@@ -125,6 +127,10 @@ class Translator:
         references = References(inputs.lookup, grants, by_service(inputs.all(BackendTLSPolicy)))
         owners, sets = _owners(gateways, inputs, references)
         listeners = outcome.listeners = [entry for entries in owners.values() for entry in entries]
+        if inputs.held_listeners is not None:
+            http_routes = (route for kind in (HTTPRoute, GRPCRoute) for route in inputs.all(kind))
+            attachments = ((route, parent) for route in http_routes for parent in attach(route, owners, inputs.labels))
+            isolation.refuse_takeovers(listeners, inputs.held_listeners, attachments)
         outcome.assignment = portassignment.assign(
             listeners, inputs.claims, inputs.port_users, inputs.addressing.proxy_ports
         )
@@ -399,6 +405,6 @@ def _owners(
         for listener_set in allowed:
             owners["ListenerSet", listener_set.key] = []
         own_address = OwnAddress(gateway) if has_own_address(gateway, inputs.addressing) else None
-        for entry in validate_listeners(gateway, allowed, references, own_address):
+        for entry in validate_listeners(gateway, allowed, references, own_address, inputs.held_listeners or ()):
             owners[entry.owner.KIND, entry.owner.key].append(entry)
     return owners, listener_sets

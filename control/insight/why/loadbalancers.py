@@ -11,6 +11,7 @@ from control.insight.why.view import View
 from steersman.types import Service
 from steersman_common import nodebalancer
 from steersman_common.foreign.values import requested_addresses
+from steersman_common.holders import held_ports
 
 
 def examine(view: View, service: Service) -> Iterator[Explanation]:
@@ -33,6 +34,17 @@ def examine(view: View, service: Service) -> Iterator[Explanation]:
             remedy=remedy,
             findings=warnings(view, service),
         )
+    elif on_nodes is None and is_managed(service):
+        for entry in service.status.load_balancer.ingress:
+            if refused := set(service.spec.ports) - held_ports(service, entry.ip):
+                names = sorted(nodebalancer.port_name(port.port, port.protocol) for port in refused)
+                yield Explanation(
+                    grade=Grade.WRONG,
+                    state="is only partly served",
+                    cause=f"another Service already uses port {listed(names)} on {entry.ip}",
+                    remedy=fix_spec("choose another port, or request another address", service),
+                    findings=warnings(view, service),
+                )
 
 
 def _no_address(view: View, service: Service) -> Reason:

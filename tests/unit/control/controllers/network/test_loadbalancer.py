@@ -1,14 +1,16 @@
 from __future__ import annotations
 
+import random
 from typing import Any
 
 import pytest
 
 from control.controllers.network.addresspool import parse_pool
-from control.controllers.network.loadbalancer import View, reconcile
+from control.controllers.network.loadbalancer import View, addresses, reconcile
 from steersman._reconciliation.intents import Patch, RecordEvent
 from steersman.types import Service
 from steersman_common.annotations import ANNOUNCED_BY
+from steersman_common.holders import held_ports
 
 POOL = parse_pool("192.0.2.1-192.0.2.2")
 
@@ -30,7 +32,8 @@ def given(now: Any, *services: Service, pool: Any = POOL) -> tuple[dict[str, str
     for one in intents:
         if isinstance(one, Patch) and "status" in one.patch:
             ingress = one.patch["status"]["loadBalancer"]["ingress"]
-            written[one.name] = ingress[0]["ip"] if ingress else ""
+            if one.done or not ingress:  # otherwise only the ports change
+                written[one.name] = ingress[0]["ip"] if ingress else ""
     return written, [one.message for one in intents if isinstance(one, RecordEvent)]
 
 
@@ -131,3 +134,41 @@ def test_a_service_gets_an_address_of_each_of_its_families_that_the_pool_has(now
     assert given(now, service("a", ipFamilies=both, ipFamilyPolicy="PreferDualStack")) == ({"a": "192.0.2.1"}, [])
     _, (event,) = given(now, service("a", ipFamilies=both, ipFamilyPolicy="RequireDualStack"))
     assert event.endswith("--load-balancer-addresses has no IPv6 range")
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_no_edit_takes_a_port_from_its_holder(now: Any, seed: int) -> None:
+    chance, specs, statuses = random.Random(seed), {}, {}
+
+    def services() -> tuple[Service, ...]:
+        return tuple(
+            service(name, *ports, loadBalancerIP=ip, ingress=statuses.get(name) or ())
+            for name, (ports, ip) in specs.items()
+        )
+
+    def served() -> dict[tuple[str, int], str]:
+        pairs = [
+            ((ip, port.port), one.name) for one in services() for ip in addresses(one) for port in held_ports(one, ip)
+        ]
+        assert len(dict(pairs)) == len(pairs)
+        return dict(pairs)
+
+    for _ in range(40):
+        edited = chance.choice("abcd")
+        others = {
+            endpoint: name
+            for endpoint, name in served().items()
+            if name != edited and specs[name][1] in ("", endpoint[0])
+        }
+        specs[edited] = chance.sample(range(80, 85), chance.randint(1, 2)), chance.choice(["", *POOL])
+        for _ in range(6):
+            assert others.items() <= served().items()
+            patches = [one for one in reconcile(View(services(), POOL), now).intents if isinstance(one, Patch)]
+            statuses |= {patch.name: patch.patch["status"]["loadBalancer"]["ingress"] for patch in patches}
+        assert not patches
+
+
+def test_a_port_of_an_external_ip_is_not_assigned(now: Any) -> None:
+    external = service("b", type="ClusterIP", externalIPs=["192.0.2.1"])
+    (patch,) = reconcile(View((service("a"),), POOL, external=(external,)), now).intents
+    assert patch.patch["status"]["loadBalancer"]["ingress"] == [{"ip": "192.0.2.2", "ipMode": "VIP"}]

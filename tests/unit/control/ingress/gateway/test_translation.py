@@ -366,3 +366,49 @@ def test_the_status_says_that_a_rule_is_served_without_its_backends_filter():
     cluster = Cluster(gateway(HTTP), route(spec))
     assert service_of(cluster.ask("http://a.example/")) == "web"
     assert "only the filter is dropped" in cluster.status("HTTPRoute", "web")["parents"][0]["conditions"][-1]["message"]
+
+
+OPEN_GATEWAY = gateway(
+    f"{HTTP}, allowedRoutes: {{namespaces: {{from: All}}}}", allowedListeners={"namespaces": {"from": "All"}}
+)
+
+
+def team_listener(team, hostname, protocol="HTTP", port=8080):
+    return f"""---
+kind: ListenerSet
+metadata: {{name: {team}, namespace: {team}}}
+spec:
+  parentRef: {{name: edge, namespace: default}}
+  listeners: [{{name: {team}, port: {port}, protocol: {protocol}, hostname: "{hostname}"}}]
+"""
+
+
+def serving(cluster):
+    return {entry.listener.name for entry in cluster.outcome.listeners if entry.serves} - {"http"}
+
+
+@pytest.mark.parametrize("pool", [False, True])
+@pytest.mark.parametrize("edit", [("b.example",), ("", "TCP")])
+def test_a_listener_stays_with_its_holder_when_an_older_set_is_edited(pool, edit):
+    holder, edited = team_listener("b", "b.example"), team_listener("a", *edit)
+    cluster = Cluster(OPEN_GATEWAY, team_listener("a", "a.example"), holder, pool=pool)
+    for _ in range(2):
+        cluster = Cluster(OPEN_GATEWAY, edited, holder, pool=pool, after=cluster)
+        assert serving(cluster) == {"b"}
+    assert serving(Cluster(OPEN_GATEWAY, edited, pool=pool, after=cluster)) == {"a"}
+    assert serving(Cluster(OPEN_GATEWAY, edited, holder, pool=pool)) == {"a"}  # without a holder, age decides
+
+
+@pytest.mark.parametrize(
+    ("team", "hostname", "accepted"),
+    [("a", "b.example", False), ("a", "*.example", False), ("a", "a.example", True), ("b", "b.example", True)],
+)
+def test_a_narrower_listener_does_not_take_the_host_of_another_namespace(team, hostname, accepted):
+    served = """---
+kind: HTTPRoute
+metadata: {name: web, namespace: b}
+spec: {parentRefs: [{name: edge, namespace: default}], hostnames: [b.example], rules: [{}]}
+"""
+    before = Cluster(OPEN_GATEWAY, served, pool=True)
+    cluster = Cluster(OPEN_GATEWAY, served, team_listener(team, hostname, port=80), pool=True, after=before)
+    assert bool(serving(cluster)) is accepted

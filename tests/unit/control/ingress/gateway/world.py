@@ -10,6 +10,7 @@ import yaml
 
 from control.ingress import assembly
 from control.ingress.gateway.addresses import Addressing
+from control.ingress.gateway.listeners import holds
 from control.ingress.gateway.translation import GatewayInputs, Translator
 from control.ingress.gateway.views import KINDS, GatewayObject
 from control.ingress.ownership import Ownership
@@ -57,6 +58,7 @@ class Cluster:
         addresses: tuple[str, ...] = ("192.0.2.1",),
         pool: bool = False,
         proxy_ports: dict | None = None,
+        after: Cluster | None = None,
     ) -> None:
         self.objects: dict[type, list[Any]] = {}
         documents = [one for text in (BASE, *manifests) for one in yaml.safe_load_all(text) if one]
@@ -75,7 +77,14 @@ class Cluster:
         labels = {"default": {"team": "a"}, "elsewhere": {"team": "b"}}
         gateway = {kind: objects for kind, objects in self.objects.items() if issubclass(kind, GatewayObject)}
         addressing = Addressing(addresses, has_pool=pool, proxy_ports=proxy_ports or {})
-        world = GatewayInputs(gateway, lambda kind, key: held.get((kind, key)), labels, addressing, claims or {})
+        world = GatewayInputs(
+            gateway,
+            lambda kind, key: held.get((kind, key)),
+            labels,
+            addressing,
+            claims or {},
+            held_listeners=after and holds(after.outcome.listeners),
+        )
         self.inputs = world
         self.outcome = Translator().translate(world, "2026-02-02T00:00:00Z")
         self.ports = {(port.protocol, port.number): port for port in merged(self.outcome.ports)}

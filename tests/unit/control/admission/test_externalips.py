@@ -1,0 +1,28 @@
+"""`externalIPs` cannot take an address and port that another namespace uses."""
+
+import pytest
+
+from control.admission import externalips
+from control.admission.chain import UPDATE, Request, View
+from control.registry import REGISTRY
+
+HOLDER = {
+    "metadata": {"name": "holder", "namespace": "b"},
+    "spec": {"clusterIPs": ["10.96.0.9"], "externalIPs": ["2001:db8::1"], "ports": [{"port": 80}]},
+    "status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}},
+}
+
+
+@pytest.mark.parametrize("address", ["10.96.0.9", "2001:DB8:0::1", "192.0.2.1"])
+@pytest.mark.parametrize(
+    ("namespace", "before", "after", "outcome"),
+    [("a", 0, 80, "refused"), ("a", 81, 80, "refused"), ("a", 0, 81, ""), ("a", 80, 80, ""), ("b", 0, 80, "warned")],
+)
+def test_a_port_in_use(address, namespace, before, after, outcome):
+    def service(port):
+        spec = {"externalIPs": [address], "ports": [{"port": port}]}
+        return {"metadata": {"name": "web", "namespace": namespace}, "spec": spec} if port else None
+
+    request = Request(UPDATE, REGISTRY.find(kind="Service"), service(after), service(before))
+    refusal = externalips.validate(request, View(objects=lambda *_: [HOLDER]))
+    assert ("refused" if refusal else "warned" if request.warnings else "") == outcome
