@@ -23,6 +23,7 @@ class Profile:
         deny_external_ips: whether new `externalIPs` of Services are refused.
         exclusive_hosts: whether the first namespace on an Ingress host owns all of the host's paths.
         confine_by_default: whether nodes apply the default seccomp and AppArmor profiles to pods that name none.
+        extend_tokens: whether a pod's default token stays valid for a year instead of an hour.
     """
 
     audit_log: str = ""
@@ -32,6 +33,7 @@ class Profile:
     deny_external_ips: bool = False
     exclusive_hosts: bool = False
     confine_by_default: bool = False
+    extend_tokens: bool = True
 
 
 _BASELINE: Final = LevelVersion(BASELINE)
@@ -49,5 +51,6 @@ PROFILES: Final[Mapping[str, Profile]] = {
         deny_external_ips=True,
         exclusive_hosts=True,
         confine_by_default=True,
+        extend_tokens=False,
     ),
 }

@@ -21,6 +21,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
+from steersman._wallclock import is_future
+
 DEFAULT_DOWN_WINDOW: Final = dt.timedelta(seconds=300)  # outlasts short dips in traffic
 
 Select = Literal["Max", "Min", "Disabled"]
@@ -155,7 +157,7 @@ def still_needed(
 ) -> tuple[Recommendation, ...]:
     """Drop the recommendations that are older than both stabilization windows."""
     longest = max(up.window, down.window)
-    return tuple(entry for entry in recommendations if entry.at > now - longest)
+    return tuple(entry for entry in recommendations if entry.at > now - longest and not is_future(entry.at, now))
 
 
 def still_counted(
@@ -163,7 +165,7 @@ def still_counted(
 ) -> tuple[ScaleEvent, ...]:
     """Drop the scaling events that are older than every policy's period."""
     longest = max((policy.period for rules in (up, down) for policy in rules.policies), default=dt.timedelta())
-    return tuple(entry for entry in changes if entry.at > now - longest)
+    return tuple(entry for entry in changes if entry.at > now - longest and not is_future(entry.at, now))
 
 
 def _stabilised(

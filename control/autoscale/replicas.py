@@ -22,6 +22,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from steersman._wallclock import is_future
+
 # For this long after a pod's start, a CPU sample counts only if the pod was ready for the sample's whole window.
 CPU_INITIALIZATION: Final = dt.timedelta(minutes=5)
 # a pod that turned unready this soon after its start has never been ready
@@ -133,7 +135,7 @@ def _is_starting(pod: PodMetricsInfo, sample: Sample, now: dt.datetime) -> bool:
     if pod.ready is None or pod.started is None:
         return True
     changed = pod.ready_changed or pod.started
-    if pod.started + CPU_INITIALIZATION > now:
+    if pod.started + CPU_INITIALIZATION > now and not is_future(changed, now):
         # Ignore a sample whose window began before the pod was ready.
         return not pod.ready or sample.at < changed + sample.window
     return not pod.ready and pod.started + INITIAL_READINESS_DELAY > changed  # has never been ready

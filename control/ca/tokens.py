@@ -20,6 +20,7 @@ from typing import Final
 import msgspec
 
 from control.store.interface import Cause, Committed, Conflicted, Delete, KeyValue, Put, Store, Txn
+from steersman._wallclock import is_future
 from steersman.clock import Clock, Entropy, parse_time, rfc3339
 
 log = logging.getLogger("control.ca.tokens")
@@ -46,6 +47,7 @@ class _StoredToken(msgspec.Struct, frozen=True, rename="camel"):
     uses_left: int
     description: str = ""
     control: bool = False
+    created: str = ""
 
 
 _decoder = msgspec.json.Decoder(_StoredToken)
@@ -89,7 +91,9 @@ class JoinTokens:
         token = f"{self._entropy.token(ID_LENGTH)}.{self._entropy.token(SECRET_LENGTH)}"
         token_id, _, secret = token.partition(".")
         expires = rfc3339(self._clock.now() + dt.timedelta(seconds=ttl_s or DEFAULT_TTL_S))
-        stored = _StoredToken(_hash(secret), expires, uses or UNLIMITED, description, control)
+        stored = _StoredToken(
+            _hash(secret), expires, uses or UNLIMITED, description, control, rfc3339(self._clock.now())
+        )
         put = Put(PREFIX + token_id, msgspec.json.encode(stored), expect=0)
         (result,) = await self._store.commit([Txn((put,), Cause(0, actor))])
         if isinstance(result, Conflicted):  # an id collision, one in 2 billion
@@ -197,6 +201,11 @@ class JoinTokens:
         if self._has_expired(stored):
             raise TokenError(
                 f"the join token {token_id} expired at {stored.expires}: create a new token with `steer token create`"
+            )
+        if is_future(stored.created, self._clock.now()):  # it would outlive its lifetime by the clock's error
+            raise TokenError(
+                f"the join token {token_id} was created at {stored.created}, which is in the future: check the "
+                "members' clocks, or create a new token with `steer token create`"
             )
         if stored.uses_left == 0:
             raise TokenError(

@@ -126,9 +126,9 @@ class LeaderTasks:
         if self.config.initial_join_token_file is not None:
             await self.tokens.adopt_file(self.config.initial_join_token_file)
         while True:
+            await asyncio.sleep(FORGET_TOKENS_S)  # first, because the clock may be wrong after a boot
             await self.tokens.forget_ended()
             await self.sessions.bootstrap.forget_deleted()
-            await asyncio.sleep(FORGET_TOKENS_S)
 
     async def _run_controllers(self) -> None:
         """Run a fresh set of controllers and a scheduler. Node heartbeat timeouts start from now."""

@@ -12,10 +12,12 @@ A `Budget` limits the history by age, number of revisions and bytes. Compacting 
 replaced and drops its tombstones, at a cost of O(1) per write. The latest revision is never compacted.
 
 Invariants:
-- The state depends only on the commands applied. Time comes from the commands, and never runs backwards.
+- The state depends only on the commands applied. Time comes from the commands, and no retained revision is dated
+  later than the next one.
 - A read at any revision in (compacted, revision] returns what a read returned when that revision was the latest.
-- Readers share versions, so versions are immutable, with two exceptions. Compaction clears the `previous` link, and a
-  value that could not be decrypted is replaced by its plaintext when the encryption key arrives.
+- Readers share versions, so versions are immutable, with three exceptions. Compaction clears the `previous` link, a
+  value that could not be decrypted is replaced by its plaintext when the encryption key arrives, and `_set_time` corrects
+  times in the future.
 
 `restore` verifies each chunk of a snapshot, and the snapshot as a whole, before it replaces the state. A damaged
 snapshot raises `SnapshotDamagedError` and leaves the state unchanged.
@@ -46,12 +48,14 @@ from control.store.interface import (
     TxnResult,
 )
 from control.store.keys import SortedKeys
+from steersman._wallclock import MAX_SKEW
 
 MIB = 1 << 20
 # The measured memory overhead of a version, in addition to its key and value.
 VERSION_BYTES = 400
 # Compacted slots at the start of `_changes` are removed in bulk, above this count, to amortise moving the rest.
 TRIM_THRESHOLD = 4096
+MAX_SKEW_MS = MAX_SKEW.total_seconds() * 1000
 
 
 Encrypt = Callable[[str, bytes], bytes]  # (key, plaintext) -> stored value
@@ -117,7 +121,7 @@ class Mvcc:
             if (version.kv.mod_revision if version is not None and alive else 0) != op.expect:
                 self.conflicts += 1
                 return Conflicted(op.key, version.kv if version is not None and alive else None, self.revision)
-        self.time = max(self.time, time)
+        self._set_time(time)
         cause = txn.cause
         if cause == self._cause:
             cause = self._cause  # consecutive writes with an equal cause share one object
@@ -141,6 +145,16 @@ class Mvcc:
         self._changes.append(tuple(changed))
         self._compact_to_budget()
         return Committed(revision, tuple(values))
+
+    def _set_time(self, time: int) -> None:
+        """Advance to a command's time. If the clock was set far back, go back too, or time would stand still for that long."""
+        if time >= self.time:
+            self.time = time
+        elif self.time - time > MAX_SKEW_MS:
+            self.time = time
+            for changed in self._changes:
+                for version in changed:
+                    version.time = min(version.time, time)
 
     def _put(self, op: Put, revision: int, digits: bytes, cause: Cause) -> Version:
         key = op.key

@@ -33,15 +33,20 @@ class Alarm:
         self._clock = clock
         self._sleep = sleep
         self._check_s = math.inf if isinstance(clock, ManualClock) else CHECK_S  # simulated time never jumps
-        self._offset = self._read_offset()
+        self._offset, self._steady_since = self._read_offset(), clock.monotonic()
 
     def has_jumped(self) -> bool:
         """Whether the clock has jumped, or the machine was suspended. Each jump is reported once."""
         offset = self._read_offset()
         if abs(offset - self._offset) <= STEP_S:
             return False
-        self._offset = offset
+        self._offset, self._steady_since = offset, self._clock.monotonic()
         return True
+
+    def steady_s(self) -> float:
+        """Return the seconds for which this alarm has seen no jump. A member's wrong timestamp is at least that old."""
+        self.has_jumped()
+        return self._clock.monotonic() - self._steady_since
 
     async def wait(self, seconds: float, wake: Callable[[], Awaitable[object]] | None = None) -> bool:
         """Wait until `seconds` have passed, `wake()` returns, or the clock jumps. Return whether it jumped.
@@ -79,7 +84,7 @@ def is_future(moment: dt.datetime | str | None, now: dt.datetime) -> bool:
     return (parse_time(moment) if isinstance(moment, str) else moment) > now + MAX_SKEW
 
 
-def elapsed_s(since: str, now: dt.datetime) -> float:
-    """Return the seconds since a timestamp, or infinity if it `is_future`. Use this for delays that are safe to skip."""
+def elapsed_s(since: str, now: dt.datetime, if_future: float = math.inf) -> float:
+    """Return the seconds since a timestamp. The default for a future one suits delays that are safe to skip."""
     moment = parse_time(since)
-    return math.inf if is_future(moment, now) else (now - moment).total_seconds()
+    return if_future if is_future(moment, now) else (now - moment).total_seconds()

@@ -25,6 +25,7 @@ from typing import Any, Final
 import msgspec
 from prometheus_client import Counter
 
+from steersman._wallclock import Alarm
 from steersman.clock import Clock
 
 log = logging.getLogger("control.audit")
@@ -32,6 +33,7 @@ log = logging.getLogger("control.audit")
 # Events waiting to be written: a few seconds' worth on a busy member, or about 20 MB at the most detailed levels.
 BUFFER_EVENTS: Final = 10_000
 MEGABYTE: Final = 1 << 20
+TRUST_CLOCK_AFTER_S: Final = 3600.0  # no log is deleted for its age this soon after a start or a clock jump
 MANY_BACKUPS: Final = 10  # above this, each rotation without a retention limit logs a warning
 STDOUT: Final = "-"
 
@@ -56,6 +58,7 @@ class AuditLog:
         self._path = Path(path) if path != STDOUT else None
         self._rotation = rotation
         self._clock = clock
+        self._alarm = Alarm(clock)
         self._limit = limit
         self._waiting: deque[dict[str, Any]] = deque()
         self._ready = threading.Condition()
@@ -186,9 +189,8 @@ class AuditLog:
                 self._path.parent,
                 len(backups),
             )
-        oldest = (
-            f"{now - dt.timedelta(days=self._rotation.max_days):%Y-%m-%dT%H-%M-%S}" if self._rotation.max_days else ""
-        )
+        by_age = self._rotation.max_days and self._alarm.steady_s() >= TRUST_CLOCK_AFTER_S
+        oldest = f"{now - dt.timedelta(days=self._rotation.max_days):%Y-%m-%dT%H-%M-%S}" if by_age else ""
         for index, (stamp, path) in enumerate(backups):
             if (self._rotation.max_backups and index >= self._rotation.max_backups) or (oldest and stamp < oldest):
                 path.unlink(missing_ok=True)

@@ -59,7 +59,7 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
         accounts=accounts,
         oidc=Oidc(config.oidc, clock) if config.oidc is not None else None,
     )
-    requests = TokenRequests(context, accounts)
+    requests = TokenRequests(context, accounts, extend=config.profile.extend_tokens)
     context.virtuals[reviews.TOKEN_REVIEWS.prefix] = TokenReviews(authenticator)
     context.virtuals[reviews.SELF_SUBJECT_REVIEWS.prefix] = SelfSubjectReviews()
     context.actions["serviceaccounts", "token"] = requests

@@ -34,7 +34,8 @@ _KINDS: Final = {"Pod": "pod", "Secret": "secret", "Node": "node"}
 class TokenRequests:
     """Answers TokenRequests (`SubresourceAction`)."""
 
-    def __init__(self, context: ApiContext, tokens: ServiceAccountTokens) -> None:
+    def __init__(self, context: ApiContext, tokens: ServiceAccountTokens, *, extend: bool = True) -> None:
+        self._extend = extend
         self._context = context
         self._tokens = tokens
 
@@ -86,7 +87,13 @@ class TokenRequests:
             and set(audiences) <= set(self._tokens.audiences)  # other verifiers may not check that the pod exists
         )
         token, expires_at = self._tokens.issue(
-            namespace, name, uid, audiences=audiences, life_s=lifetime_s, bound=references, extended=is_default_token
+            namespace,
+            name,
+            uid,
+            audiences=audiences,
+            life_s=lifetime_s,
+            bound=references,
+            extended=self._extend and is_default_token,
         )
         spec["audiences"], spec["expirationSeconds"] = audiences, lifetime_s
         metadata["creationTimestamp"] = self._context.time().timestamp

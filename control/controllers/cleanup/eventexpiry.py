@@ -1,6 +1,7 @@
 """Event expiry: Events are deleted after an hour (Kubernetes' --event-ttl).
 
-An Event is kept for at least an hour after its creation, even if its own timestamps are older.
+An Event is kept for at least an hour after its creation, even if its own timestamps are older. Timestamps in the future
+do not count, or such an Event would stay its object's latest.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.views import EventAge
 from steersman._reconciliation.intents import Delete, Failure, Result
-from steersman.clock import parse_time
+from steersman._wallclock import elapsed_s
 
 NAME = "event-expiry-controller"
 EVENT_TTL_S = 3600.0
@@ -29,7 +30,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     """Delete an Event an hour after its latest timestamp."""
     event = view.event
     timestamps = (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)
-    ages = [(now - parse_time(text)).total_seconds() for text in timestamps if text]
+    ages = [elapsed_s(text, now) for text in timestamps if text]
     remaining_s = EVENT_TTL_S - min(ages) if ages else 0.0
     if remaining_s > 0:
         return Result(requeue_after=remaining_s + SLACK_S)

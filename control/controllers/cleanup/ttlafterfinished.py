@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.views import Job
 from steersman._reconciliation.intents import NOTHING, Delete, Failure, Result
-from steersman.clock import parse_time
+from steersman._wallclock import Alarm, elapsed_s
 
 NAME = "ttl-after-finished-controller"
 
@@ -18,6 +18,7 @@ class View:
     """The Job that may have expired."""
 
     job: Job
+    steady_s: float = 0.0  # the age to assume if it finished in the future
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
@@ -27,7 +28,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     times = [c.last_transition_time for c in job.status.conditions if c.type in ("Complete", "Failed")]
     if ttl is None or job.deleting or not job.status.finished or not times:
         return NOTHING
-    remaining_s = (parse_time(times[0]) - now).total_seconds() + ttl
+    remaining_s = ttl - elapsed_s(times[0], now, view.steady_s)
     if remaining_s > 0:
         return Result(requeue_after=remaining_s)
     reason = f"Job {job.name} finished at {times[0]}, more than {ttl} s ago"
@@ -43,6 +44,7 @@ class TTLAfterFinishedController(Controller[NamespacedName, View]):
 
     def __init__(self, context: ControllerContext) -> None:
         self._jobs = context.cache(Job)
+        self._alarm = Alarm(context.clock)
 
     def watch(self, enqueue: Enqueue) -> None:
         def changed(old: Job | None, new: Job | None) -> None:  # noqa: ARG001
@@ -53,4 +55,4 @@ class TTLAfterFinishedController(Controller[NamespacedName, View]):
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
         job = self._jobs.get(*key)
-        return View(job) if job is not None else None
+        return View(job, self._alarm.steady_s()) if job is not None else None

@@ -51,7 +51,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         plan.add(Create(document, NAMESPACE), f"node {node.name} has no lease")
         return plan.result()
     renewed = lease.spec.renew_time
-    if not renewed or (last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2:
+    if not renewed or abs(last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2:
         # Half of the interval, because this check may come a little early.
         patch = Patch(Lease, node.name, {"spec": spec}, NAMESPACE, uid=lease.uid)
         plan.add(patch, f"renew the lease of node {node.name}: it has sent a heartbeat")

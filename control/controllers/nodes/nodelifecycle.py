@@ -36,7 +36,8 @@ from control.views import NODE_NOT_READY, Pod
 from steersman import ApiError
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman.clock import parse_time, rfc3339
+from steersman._wallclock import elapsed_s, is_future
+from steersman.clock import rfc3339
 from steersman.types import Node
 from steersman.types.core import Taint
 from steersman.types.meta import Condition
@@ -210,7 +211,7 @@ def _sync_taints(view: View, node: Node, ready: str, now: dt.datetime, plan: Pla
     ]
     timestamped = [
         msgspec.structs.replace(taint, time_added=_rounded_up(now))
-        if taint.effect == NO_EXECUTE and not taint.time_added
+        if taint.effect == NO_EXECUTE and (not taint.time_added or is_future(taint.time_added, now))
         else taint
         for taint in retained
     ]
@@ -392,7 +393,7 @@ class NodeLifecycle(Controller[str, View]):
             0.0,
         )
         if last_heartbeat is None:  # a newly created Node gets the full grace period for its first heartbeat
-            age = (self._clock.now() - parse_time(node.metadata.creation_timestamp)).total_seconds()
+            age = elapsed_s(node.metadata.creation_timestamp, self._clock.now())
             silence = min(silence, max(age, 0.0))
         view = View(key, node, pods, silence, self._lease(), 0.0, failure)
         ready = not view.silent and _ready_status(node) == "True"

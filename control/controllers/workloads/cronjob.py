@@ -10,13 +10,16 @@ If several runs were missed, only the latest is started, and only within startin
 change of the schedule do not count as missed. The Replace policy deletes the running Jobs first, and creates the new
 Job in a later round. Schedules are in UTC unless spec.timeZone is set.
 
+Times in the future were recorded by a wrong clock, or are read by one. The schedule then continues from the current time,
+and no run counts as missed.
+
 Source of the rules: k8s.io/kubernetes/pkg/controller/cronjob.
 """
 
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -47,6 +50,7 @@ from steersman._reconciliation.intents import (
     Result,
     UpdateStatus,
 )
+from steersman._wallclock import MAX_SKEW, is_future
 from steersman.clock import parse_time, rfc3339
 from steersman.types.batch import CronJobStatus
 from steersman.types.core import ObjectReference
@@ -54,6 +58,7 @@ from steersman.types.core import ObjectReference
 NAME = "cronjob-controller"
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 SLACK_S = 0.1  # added to each scheduled time, to cover clock skew between members
+RESUME_S = 60  # how late a run may start while the time of the last run is unknown
 MISSED_MAX = 100  # missed times; above this, users get a warning
 
 
@@ -77,10 +82,10 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     plan, cron_job = Plan(), view.cron
     scheduled_jobs = sorted((job for job in view.jobs if _was_scheduled(cron_job, job)), key=_scheduled_time)
     running = [job for job in scheduled_jobs if not job.status.finished]
-    _update_status(view, scheduled_jobs, running, plan)
+    _update_status(view, scheduled_jobs, running, now, plan)
     if cron_job.deleting:
         return plan.result()
-    _delete_old_jobs(view, plan)
+    _delete_old_jobs(view, now, plan)
     if cron_job.spec.suspend:
         return plan.result()
     zone = _zone(cron_job, plan)
@@ -131,10 +136,13 @@ def _due(cron_job: CronJob, scheduled_jobs: Sequence[Job], now: dt.datetime, pla
         message = f'unparseable schedule: "{cron_job.spec.schedule}" : {error}'
         plan.add(RecordEvent(event_ref, WARNING, "UnparseableSchedule", message), message)
         return _Due(None, None)
-    last = _last_schedule_time(cron_job, scheduled_jobs)
+    last = _last_schedule_time(cron_job, scheduled_jobs, now)
     since = parse_time(last or cron_job.metadata.creation_timestamp).astimezone(now.tzinfo)
+    if is_future(since, now):
+        since = (now.astimezone(dt.UTC) - dt.timedelta(seconds=schedule.every or RESUME_S)).astimezone(now.tzinfo)
     with suppress(ValueError):  # the schedule never changed
-        since = max(since, parse_time(cron_job.metadata.annotations.get(cron.CHANGED, "")).astimezone(now.tzinfo))
+        changed = parse_time(cron_job.metadata.annotations.get(cron.CHANGED, "")).astimezone(now.tzinfo)
+        since = since if is_future(changed, now) else max(since, changed)
     if deadline is not None:
         since = max(since, now - dt.timedelta(seconds=deadline))
     scheduled = schedule.latest(now, since) if since < now else None
@@ -207,7 +215,7 @@ def _delete(cron_job: CronJob, job: Job) -> Delete:
     )
 
 
-def _delete_old_jobs(view: View, plan: Plan) -> None:
+def _delete_old_jobs(view: View, now: dt.datetime, plan: Plan) -> None:
     """Delete the oldest finished Jobs above the limits of the history."""
     spec = view.cron.spec
     for condition, limit in (
@@ -216,18 +224,27 @@ def _delete_old_jobs(view: View, plan: Plan) -> None:
     ):
         ended = [job for job in view.jobs if job.status.holds(condition) and not job.deleting]
         ended.sort(key=lambda job: (job.status.start_time or job.metadata.creation_timestamp, job.name))
+        ended.sort(key=lambda job: not is_future(job.metadata.creation_timestamp, now))
         for job in ended[: max(len(ended) - limit, 0)]:
             plan.add(
                 _delete(view.cron, job), f"delete Job {job.name}: the history limit for {condition} Jobs is {limit}"
             )
 
 
-def _last_schedule_time(cron_job: CronJob, scheduled_jobs: Sequence[Job]) -> str:
+def _last_schedule_time(cron_job: CronJob, scheduled_jobs: Sequence[Job], now: dt.datetime) -> str:
     """Return the latest time for which a Job was created, or ""."""
-    return max(cron_job.status.last_schedule_time or "", *(_scheduled_time(job) for job in scheduled_jobs), "")
+    return _latest(cron_job.status.last_schedule_time or "", map(_scheduled_time, scheduled_jobs), now)
 
 
-def _update_status(view: View, scheduled_jobs: Sequence[Job], running: Sequence[Job], plan: Plan) -> None:
+def _latest(recorded: str, job_times: Iterable[str], now: dt.datetime) -> str:
+    """Update a time in the status. Only a new run replaces a future time, so a clock that is behind repeats no old run."""
+    latest = max((time for time in job_times if not is_future(time, now)), default="")
+    return latest if is_future(recorded, now) and latest >= rfc3339(now - MAX_SKEW) else max(recorded, latest)
+
+
+def _update_status(
+    view: View, scheduled_jobs: Sequence[Job], running: Sequence[Job], now: dt.datetime, plan: Plan
+) -> None:
     cron_job, event_ref = view.cron, reference(view.cron)
     by_uid = {job.uid: job for job in view.jobs}
     for ref in cron_job.status.active:
@@ -240,8 +257,8 @@ def _update_status(view: View, scheduled_jobs: Sequence[Job], running: Sequence[
     completion_times = [job.status.completion_time for job in view.jobs if job.status.completion_time]
     new = CronJobStatus(
         active=tuple(_active_reference(cron_job, job) for job in running),
-        last_schedule_time=_last_schedule_time(cron_job, scheduled_jobs) or None,
-        last_successful_time=max([*completion_times, cron_job.status.last_successful_time or ""]) or None,
+        last_schedule_time=_last_schedule_time(cron_job, scheduled_jobs, now) or None,
+        last_successful_time=_latest(cron_job.status.last_successful_time or "", completion_times, now) or None,
     )
     old = {ref.uid for ref in cron_job.status.active}
     times = (cron_job.status.last_schedule_time, cron_job.status.last_successful_time)

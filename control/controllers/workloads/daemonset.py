@@ -31,7 +31,7 @@ from control.controllers.workloads.rollout import scaled
 from control.views import ControllerRevision, DaemonSet, Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Plan, RecordEvent, Result, UpdateStatus
-from steersman.clock import parse_time
+from steersman._wallclock import elapsed_s
 from steersman.types import Node
 from steersman.types.apps import DaemonSetStatus, RollingUpdateDaemonSet
 
@@ -170,7 +170,7 @@ def _sync_node(state: _Round, node: _Node, *, surges: bool) -> None:
 
 def _remove_finished(state: _Round, node: _Node, pod: Pod) -> None:
     """Delete a finished pod, so that it is replaced. Wait if it failed right after its creation."""
-    age = (state.now - parse_time(pod.metadata.creation_timestamp)).total_seconds()
+    age = elapsed_s(pod.metadata.creation_timestamp, state.now)
     failed = pod.status.phase == "Failed"
     if failed and age < FAILED_POD_KEPT_S:
         state.plan.again(FAILED_POD_KEPT_S - age)

@@ -18,6 +18,7 @@ from control.controllers.framework import conditions
 from control.controllers.workloads import rollout
 from control.views import Deployment, ReplicaSet
 from steersman._reconciliation.intents import Failure, Plan, UpdateStatus
+from steersman._wallclock import is_future
 from steersman.clock import parse_time, rfc3339
 from steersman.types.apps import DeploymentStatus
 from steersman.types.meta import Condition
@@ -150,6 +151,8 @@ def _progressing(
         message = f"{subject} is progressing."
         progressed = conditions.build(current, PROGRESSING, "True", "ReplicaSetUpdated", message, now, updated=True)
         return conditions.put(current, msgspec.structs.replace(progressed, last_update_time=rfc3339(now)))
+    if previous is not None and is_future(previous.last_update_time, now):  # restart the deadline
+        return conditions.put(current, msgspec.structs.replace(previous, last_update_time=rfc3339(now)))
     deadline = _deadline(deployment, previous) if previous is not None else None
     if deadline is not None and now >= deadline:
         return verdict("False", TIMED_OUT, f"{subject} has timed out progressing.")

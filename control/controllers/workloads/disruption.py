@@ -24,7 +24,8 @@ from control.views import Deployment, Pod, ReplicaSet, ReplicationController, St
 from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result
-from steersman.clock import parse_time, rfc3339
+from steersman._wallclock import elapsed_s
+from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types.meta import OwnerReference
 from steersman.types.policy import PodDisruptionBudget
@@ -128,7 +129,7 @@ def _pending_evictions(budget: PodDisruptionBudget, pods: list[Pod], now: dt.dat
         pod = by_name.get(name)
         if pod is None or pod.deleting:
             continue
-        remaining_s = DELETION_S - (now - parse_time(evicted_at)).total_seconds()
+        remaining_s = DELETION_S - elapsed_s(evicted_at, now)
         if remaining_s <= 0:
             pod_ref = reference(pod)
             plan.add(RecordEvent(pod_ref, WARNING, "NotDeleted", "Pod was expected by PDB to be deleted but it wasn't"))

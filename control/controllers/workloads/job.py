@@ -67,7 +67,8 @@ from steersman._reconciliation.intents import (
     Result,
     UpdateStatus,
 )
-from steersman.clock import parse_time, rfc3339
+from steersman._wallclock import Alarm, elapsed_s
+from steersman.clock import rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types.batch import JobStatus, UncountedTerminatedPods
 from steersman.types.meta import Condition
@@ -87,12 +88,14 @@ class View:
         pods: the pods that it controls, and matching pods in its namespace that have no controller.
         orphans: pods that still have the tracking finalizer of a deleted Job with this name.
         failure: why a write of the previous reconcile failed.
+        steady_s: the age to assume if the start time is in the future.
     """
 
     job: Job | None
     pods: tuple[Pod, ...] = ()
     orphans: tuple[Pod, ...] = ()
     failure: Failure | None = None
+    steady_s: float = 0.0
 
 
 class Ending(NamedTuple):
@@ -112,6 +115,7 @@ class _Round:
     now: dt.datetime
     plan: Plan
     failure: Failure | None
+    steady_s: float
     active: list[Pod] = field(default_factory=list)
     terminating: list[Pod] = field(default_factory=list)
     succeeded: int = 0  # pods or indexes, including those that are not in the status yet
@@ -136,7 +140,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         return plan.result()
     candidates = (pod for pod in view.pods if controlled_by(pod, job) or pod.active)
     pods = claim(job, from_label_selector(job.spec.selector), candidates, plan, finalizer=FINALIZER)
-    state = _Round(job, pods, now, plan, view.failure)
+    state = _Round(job, pods, now, plan, view.failure, view.steady_s)
     _count_pods(state)
     ending = _ending(state)
     if ending is None:
@@ -230,7 +234,7 @@ def _time_left(state: _Round) -> float | None:
         return None
     if start_time is None or _resumed(state.job):
         return float(seconds)
-    return seconds - (state.now - parse_time(start_time)).total_seconds()
+    return seconds - elapsed_s(start_time, state.now, state.steady_s)
 
 
 def _completed(state: _Round) -> Ending | None:
@@ -464,6 +468,7 @@ class JobController(Controller[NamespacedName, View]):
 
     def __init__(self, context: ControllerContext) -> None:
         self._jobs = context.cache(Job)
+        self._alarm = Alarm(context.clock)
         self._pods = Dependents(context, Pod, self._jobs)
         self._pods.cache.add_index("job", waiting_for)
 
@@ -489,7 +494,7 @@ class JobController(Controller[NamespacedName, View]):
             orphans = tuple(pod for pod in waiting if key[1] or not self._is_adoptable(pod))
             return View(None, orphans=orphans, failure=failure)
         orphans = tuple(pod for pod in waiting if not controlled_by(pod, job))
-        return View(job, self._pods.of(job), orphans, failure)
+        return View(job, self._pods.of(job), orphans, failure, self._alarm.steady_s())
 
 
 def waiting_for(pod: Pod) -> tuple[str, ...]:

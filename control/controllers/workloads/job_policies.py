@@ -14,6 +14,7 @@ from collections.abc import Iterable
 
 from control.controllers.workloads import job_indexes
 from control.views import ContainerStatus, Job, Pod
+from steersman._wallclock import is_future
 from steersman.clock import parse_time
 from steersman.types.batch import PodFailurePolicyOnExitCodes, PodFailurePolicyRule
 
@@ -104,7 +105,7 @@ def ended_at(pod: Pod) -> dt.datetime:
 
 def backoff_remaining(failures: int, last: dt.datetime | None, now: dt.datetime) -> float:
     """Return the seconds of back-off that remain after consecutive failures."""
-    if failures == 0 or last is None:
+    if failures == 0 or last is None or is_future(last, now):
         return 0.0
     wait = min(BACKOFF_FIRST_S * 2.0 ** min(failures - 1, 16), BACKOFF_MAX_S)
     return max(wait - (now - last).total_seconds(), 0.0)

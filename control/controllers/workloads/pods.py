@@ -16,7 +16,7 @@ from control.controllers.framework.ownerreferences import controller_reference
 from control.views import Pod
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent
-from steersman.clock import parse_time
+from steersman._wallclock import elapsed_s
 from steersman.types import KubeObject
 
 BURST: Final = 500  # pods created or deleted in one round: larger steps would hold other work up too long
@@ -100,7 +100,7 @@ def is_available(pod: Readiness, min_ready_seconds: int, now: dt.datetime, plan:
         return False
     if min_ready_seconds == 0 or not pod.ready_since:
         return True
-    remaining_s = min_ready_seconds - (now - parse_time(pod.ready_since)).total_seconds()
+    remaining_s = min_ready_seconds - elapsed_s(pod.ready_since, now)
     if remaining_s > 0:
         plan.again(remaining_s)
     return remaining_s <= 0

@@ -97,7 +97,7 @@ class Mirror(Mvcc):
         self._skip_to(revision.number)
         record = revision.record
         if record is not None:
-            self.time = max(self.time, record.time)
+            self._set_time(record.time)
         last_states = {} if record is None else {removed.key: removed for removed in record.removed}
         digits = b"%d" % revision.number
         changed: list[Version] = []

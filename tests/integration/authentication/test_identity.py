@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from control.identity import Caller
+from node.state.tokens import times
 from steersman import ApiError, AsyncClient
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
@@ -317,3 +318,16 @@ async def test_over_grpc_a_token_beside_the_certificate_names_the_caller(world):
             with pytest.raises(grpc.aio.AioRpcError) as error:
                 await stub.List(request, metadata=metadata)
             assert (error.value.code(), words in error.value.details()) == (code, True)
+
+
+async def test_only_a_pods_default_token_outlives_its_requested_time(world):
+    await namespace(world, "extended")
+    default = {"expirationSeconds": 3607, "boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "p"}}
+    for change, life_s in (
+        ({}, 365 * 86400),
+        ({"expirationSeconds": 3600}, 3600),
+        ({"audiences": ["vault"]}, 3607),
+        ({"boundObjectRef": None}, 3607),
+    ):
+        issued, expires = times(await token(world, "extended", **default | change))
+        assert expires - issued == life_s, change

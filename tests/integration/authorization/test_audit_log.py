@@ -93,3 +93,15 @@ def test_without_a_retention_limit_many_files_cause_a_warning_and_are_kept(tmp_p
     log.close()
     assert "has 11 rotated audit logs" in caplog.text
     assert len(list(tmp_path.glob("audit-*"))) == 11
+
+
+@pytest.mark.parametrize(("running_s", "is_kept"), [(60, True), (3600, False)])
+def test_age_counts_only_once_the_clock_can_be_trusted(tmp_path, running_s, is_kept):
+    clock, old = ManualClock(), tmp_path / "audit-2001-01-01T00-00-00.000.log"
+    old.write_text("{}")
+    log = AuditLog(str(tmp_path / "audit.log"), Rotation(max_megabytes=1, max_days=30), clock)
+    clock.advance(running_s)
+    for _ in range(15):
+        log.put({"filler": "x" * 100_000})
+    log.close()
+    assert old.exists() == is_kept

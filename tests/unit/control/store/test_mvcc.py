@@ -203,3 +203,10 @@ def test_time_never_runs_backwards() -> None:
     state.apply(Txn((Put("/a", b""),)), 5000)
     state.apply(Txn((Put("/a", b""),)), 4000)
     assert [versions[0].time for versions in state.changes(0)] == [5000, 5000]
+
+
+def test_time_continues_after_a_clock_that_was_ahead() -> None:
+    state = Mvcc()
+    for time in (10**11, 5000, 6000):
+        state.apply(Txn((Put("/a", b""),)), time)
+    assert [versions[0].time for versions in state.changes(0)] == [5000, 5000, 6000]
