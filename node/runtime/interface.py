@@ -124,6 +124,7 @@ class Image:
     parts: frozenset[str] = field(default=frozenset(), compare=False)  # digests of its blobs, and its chain IDs
     contents: tuple[str, ...] = field(default=(), compare=False)  # digests of its manifests and blobs
     healthcheck: Healthcheck = Healthcheck()  # noqa: RUF009 - immutable
+    audience: str = field(default="", compare=False, repr=False)  # see `images.access`; empty if it is not shared
 
     @property
     def repo_digest(self) -> str:

@@ -69,7 +69,8 @@ class Hosts:
         files = _certificates(directory) if directory is not None else []
         cas = [file for file in files if file.suffix == ".crt"]
         clients = [(file, file.with_suffix(".key")) for file in files if file.suffix == ".cert"]
-        return Endpoint(url, _namespace(domain, url), partial(_tls, cas, clients, verify=True))
+        tls = partial(_tls, cas, clients, verify=True)
+        return Endpoint(url, _namespace(domain, url), tls, client_keys=tuple(key for _, key in clients))
 
 
 def user_hosts() -> Hosts:
@@ -133,7 +134,7 @@ def _endpoint(file: Path, domain: str, url: str, table: Mapping[str, Any]) -> En
     clients = [(file.parent / pair[0], file.parent / (pair[-1] or pair[0])) for pair in pairs]
     headers = {name: ", ".join(_as_list(value)) for name, value in table.get("header", {}).items()}
     tls = partial(_tls, cas, clients, verify=not table.get("skip_verify"))
-    return Endpoint(url, _namespace(domain, url), tls, headers=headers)
+    return Endpoint(url, _namespace(domain, url), tls, headers=headers, client_keys=tuple(key for _, key in clients))
 
 
 def _as_list(value: Any) -> list[Any]:

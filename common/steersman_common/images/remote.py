@@ -17,6 +17,7 @@ from steersman_common.images.hosts import Hosts
 from steersman_common.images.logins import Credentials
 from steersman_common.images.manifests import Manifest
 from steersman_common.images.reference import Reference
+from steersman_common.images.transport import Endpoint
 
 log = logging.getLogger("steersman.images")
 T = TypeVar("T")
@@ -98,6 +99,11 @@ class RemoteImage:
             return answer
         self._manifests[answer.digest] = answer
         return answer.digest
+
+    @property
+    def endpoints(self) -> list[Endpoint]:
+        """The endpoints that content may come from."""
+        return list({client.endpoint.url: client.endpoint for client in self._clients}.values())
 
     def manifest(self, digest: str) -> Manifest:
         """A manifest by its digest."""

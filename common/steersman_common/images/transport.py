@@ -16,6 +16,7 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 from urllib.parse import SplitResult, quote, urlsplit
 
@@ -64,6 +65,7 @@ class Endpoint:
         server_name: the name in its certificate, if that is not the URL's host.
         direct: never use a proxy.
         connect: opens the TCP connection instead, for a registry in another network namespace.
+        client_keys: the private keys of the client certificates in `tls`.
     """
 
     url: str
@@ -73,6 +75,7 @@ class Endpoint:
     direct: bool = False
     headers: Headers = field(default_factory=dict)
     connect: Callable[[str, int], socket.socket] | None = None
+    client_keys: tuple[Path, ...] = ()
 
 
 class Timeouts(NamedTuple):

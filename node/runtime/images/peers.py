@@ -12,9 +12,11 @@ import logging
 import ssl
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, Protocol
 
 from node.runtime import metrics
+from node.runtime.images.access import EVERYONE
 from node.runtime.images.imagecache import STALL_S, Download
 from steersman.clock import Clock
 from steersman.v1.node_pb2 import ImageSource
@@ -49,13 +51,15 @@ class Tracker(Protocol):
     async def find(self, key: int, avoid: Collection[str]) -> ImageSource | None: ...
 
 
-def content_key(repository: str, digest: str) -> int:
+def content_key(repository: str, digest: str, audience: str = EVERYONE) -> int:
     """Name a manifest or blob of a repository.
 
     A registry grants access by repository. With the digest alone, anyone could write it into a manifest of their own,
-    and so get a layer that another node has pulled with its credentials.
+    and so get a layer that another node has pulled with its credentials. Nodes serve content to any node that knows
+    its key, so only the image's audience can compute the key.
     """
-    return int.from_bytes(hashlib.sha256(f"{repository}@{digest}".encode()).digest()[:8])
+    secret = "" if audience == EVERYONE else audience
+    return int.from_bytes(hashlib.sha256(f"{repository}@{digest}{secret}".encode()).digest()[:8])
 
 
 class Peers:
@@ -116,12 +120,12 @@ class Transfer:
 class SharedPull:
     """One pull that takes content from other nodes, and that they can take content from. `on_close` is called once."""
 
-    def __init__(self, repository: str, peers: Peers, on_close: Callable[[SharedPull], None]) -> None:
+    def __init__(self, repository: str, audience: str, peers: Peers, on_close: Callable[[SharedPull], None]) -> None:
         self.transfers: dict[int, Transfer] = {}  # by key
         self.suppliers: set[str] = set()  # the nodes that have sent anything
         self._resumed: set[str] = set()  # digests whose first bytes an earlier pull got, perhaps from a faulty node
         self._slow: set[str] = set()  # nodes that this pull does not ask again
-        self._repository = repository
+        self._key = partial(content_key, repository, audience=audience)
         self._peers = peers
         self._on_close = on_close
         self._transport = Transport(Endpoint("https://nodes", tls=peers.tls, direct=True), TIMEOUTS)
@@ -132,7 +136,7 @@ class SharedPull:
         self._on_close(self)
 
     def _transfer(self, digest: str) -> Transfer:
-        return self.transfers.setdefault(content_key(self._repository, digest), Transfer(digest))
+        return self.transfers.setdefault(self._key(digest), Transfer(digest))
 
     def start_at(self, digest: str, offset: int) -> None:
         """Record how much of a blob containerd or the image cache already has."""
@@ -141,7 +145,7 @@ class SharedPull:
 
     def read(self, digest: str, size: int, registry: Download, offset: int) -> Iterator[bytes]:
         """Yield content from `offset` on, from other nodes or else from `registry`. Blocks. `size` is 0 for a manifest."""
-        key, transfer = content_key(self._repository, digest), self._transfer(digest)
+        key, transfer = self._key(digest), self._transfer(digest)
         transfer.position, transfer.is_expected = offset, True
         self.start_at(digest, offset)
         deadline = self._peers.clock.monotonic() + WAIT_GRACE_S + size / MIN_BYTES_PER_S

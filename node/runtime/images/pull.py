@@ -15,7 +15,6 @@ import asyncio
 import json
 import logging
 import ssl
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from enum import Enum
@@ -60,7 +59,6 @@ log = logging.getLogger("node.runtime.images.pull")
 
 PULLS_AT_ONCE = 4
 UNREACHABLE_S = 30.0  # how long stand-ins are used without retrying an unreachable registry
-REPLACED_IMAGES = 200  # replaced images to remember, because running containers keep their layers on the node
 ORIGIN_LABEL = "steersman.io/cluster-registry"
 MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
 
@@ -141,7 +139,6 @@ class Images:
         self._platform = Platform.local()
         self._unpacker = Unpacker(client, clock, entropy)
         self._known: dict[str, Image] = {}
-        self._replaced: deque[Image] = deque(maxlen=REPLACED_IMAGES)
         self._origins: dict[str, Origin] = {}
         self._pulling: dict[_Request, asyncio.Task[Image]] = {}
         self._callers: dict[asyncio.Task[Image], int] = {}  # how many wait for each unfinished pull
@@ -163,8 +160,7 @@ class Images:
 
     def _offer(self) -> None:
         if self._sharing is not None:
-            from_registries = (image for name, image in self._known.items() if self._origins[name] is Origin.REGISTRY)
-            self._sharing.hold(image for image in from_registries if not image.grants)
+            self._sharing.hold(image for image in self._known.values() if image.audience)
 
     # --- local images ---
 
@@ -180,7 +176,10 @@ class Images:
         for record in response.images:
             try:
                 image = await self._read(record.name, record.target.digest)
-                known[record.name] = replace(image, grants=tuple(record.labels.get(access.GRANTS_LABEL, "").split()))
+                grants = tuple(record.labels.get(access.GRANTS_LABEL, "").split())
+                known[record.name] = replace(
+                    image, grants=grants, audience=record.labels.get(access.AUDIENCE_LABEL, "")
+                )
                 origins[record.name] = Origin(record.labels.get(ORIGIN_LABEL, ""))
             except (grpc.aio.AioRpcError, RegistryError, *MALFORMED) as error:
                 log.info("ignoring an incomplete image %s", fields(name=record.name, why=type(error).__name__))
@@ -378,39 +377,44 @@ class Images:
             digest = await in_thread(lambda: remote.resolve(ref.target))
             if grants := access.grants_of(remote.login, request.user):  # neither cached nor shared
                 return Source(remote, digest, grants=grants)
-            shared = self._sharing.begin_pull(ref) if self._sharing is not None else None
-            return Source(remote, digest, cache=settings.cache, shared=shared)
+            audience = await in_thread(lambda: access.audience_of(remote))
+            shared = self._sharing.begin_pull(ref, audience) if self._sharing is not None else None
+            return Source(remote, digest, cache=settings.cache, shared=shared, audience=audience)
         except BaseException:
             remote.close()
             raise
 
-    def _private_parts(self, user: ImageUser) -> set[str]:
-        """Return the blobs and snapshots that belong only to images which a pod may not use."""
-        private: set[str] = set()
+    def _usable_parts(self, user: ImageUser) -> set[str]:
+        """Return the blobs and snapshots of the images that a pod may use."""
         usable: set[str] = set()
-        for image in (*self._known.values(), *self._replaced):
+        for image in self._known.values():
             domain = image.name.partition("/")[0]
             is_foreign = domain.endswith(namespaces.SUFFIX) and domain != namespaces.prefix(user.namespace)
-            (private if is_foreign or not access.is_granted(image, user) else usable).update(image.parts)
-        return private - usable
+            if not is_foreign and access.is_granted(image, user):
+                usable |= image.parts
+        return usable
 
     async def _store(self, ref: Reference, source: Source, origin: Origin, user: ImageUser) -> Image:
-        name, grants = str(ref), source.grants
+        name, grants, audience = str(ref), source.grants, source.audience
         known = self._known.get(name)
-        private = self._private_parts(user)
+        owner = f"secret/{grants[0]}" if grants else namespaces.namespace_of(ref) or access.EVERYONE
+        usable = self._usable_parts(user)
         if known is not None and (known.digest, self._origins[name]) == (source.digest, origin):
-            grants, private = access.merged(known.grants, grants), set()
-            if grants == known.grants:
+            grants, audience = access.merged(known.grants, grants), audience or known.audience
+            if (grants, audience) == (known.grants, known.audience):
                 return known
+            usable |= known.parts
         async with self._slots:
             began = self._clock.monotonic()
             manifests = await source.manifests(self._platform)
-            labels = {ORIGIN_LABEL: origin.value, access.GRANTS_LABEL: " ".join(grants)}
+            labels = {
+                ORIGIN_LABEL: origin.value,
+                access.GRANTS_LABEL: " ".join(grants),
+                access.AUDIENCE_LABEL: audience,
+            }
             labels = {label: value for label, value in labels.items() if value}
-            config = await self._unpacker.store(name, source, manifests, labels, private)
-        image = replace(describe(name, manifests, config), grants=grants)
-        if known is not None and known.digest != image.digest:
-            self._replaced.append(known)
+            config = await self._unpacker.store(name, source, manifests, labels, access.Reuse(owner, usable))
+        image = replace(describe(name, manifests, config), grants=grants, audience=audience)
         self._known[name], self._origins[name] = image, origin
         self._offer()
         elapsed_s = self._clock.monotonic() - began

@@ -41,13 +41,16 @@ class Sharing:
 
     def hold(self, images: Iterable[Image]) -> None:
         """Offer these images, and no others."""
-        repositories = ((image.repo_digest.partition("@")[0], image.contents) for image in images)
-        self._held = {content_key(name, digest): digest for name, digests in repositories for digest in digests}
+        self._held = {
+            content_key(image.repo_digest.partition("@")[0], digest, image.audience): digest
+            for image in images
+            for digest in image.contents
+        }
         self._tracker.offer()
 
-    def begin_pull(self, name: reference.Reference) -> SharedPull:
+    def begin_pull(self, name: reference.Reference, audience: str) -> SharedPull:
         """Start a pull, which the caller must close."""
-        pull = SharedPull(name.repository, self._peers, self._end_pull)
+        pull = SharedPull(name.repository, audience, self._peers, self._end_pull)
         self._pulls.add(pull)
         return pull
 

@@ -45,6 +45,7 @@ class Source:
     Attributes:
         top: the index or manifest that `digest` names, if it has already been fetched.
         grants: not empty if the registry accepted a login from the pod's Secrets; see `access`.
+        audience: the nodes that may get the image from this node, or empty for none; see `access`.
     """
 
     def __init__(
@@ -56,7 +57,9 @@ class Source:
         cache: ImageCache | None = None,
         shared: SharedPull | None = None,
         grants: tuple[str, ...] = (),
+        audience: str = "",
     ) -> None:
+        self.audience = audience
         self.digest = digest
         self.top = top
         self.grants = grants

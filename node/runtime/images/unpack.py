@@ -37,6 +37,7 @@ from google.protobuf import field_mask_pb2
 from node.runtime.client import SNAPSHOTTER, Containerd, ignoring
 from node.runtime.containerd import content_pb2, diff_pb2, images_pb2, leases_pb2, snapshots_pb2, types_pb2
 from node.runtime.images import capabilities, rebase
+from node.runtime.images.access import Reuse
 from node.runtime.images.sources import Chunks, Source
 from steersman.clock import Clock, Entropy, rfc3339
 from steersman_common.images.errors import RegistryError
@@ -90,11 +91,9 @@ class Unpacker:
         source: Source,
         manifests: Sequence[Manifest],
         labels: Mapping[str, str],
-        private: Collection[str] = (),
+        reuse: Reuse,
     ) -> dict[str, Any]:
         """Store the image that `manifests` lead to under a name, and return its configuration.
-
-        `private` has the digests and chain IDs that this pull must not reuse.
 
         Raises:
             RegistryError, AioRpcError.
@@ -107,7 +106,7 @@ class Unpacker:
             await ignoring(create, grpc.StatusCode.ALREADY_EXISTS)
             resumable = False
             try:
-                pull = _Pull(self._client, source, lease, self._entropy, self._lock, private)
+                pull = _Pull(self._client, source, lease, self._entropy, self._lock, reuse)
                 return await pull.run(name, manifests, labels)
             except (RegistryError, asyncio.CancelledError) as error:
                 resumable = (
@@ -133,9 +132,9 @@ class _Pull:
         lease: str,
         entropy: Entropy,
         lock: Callable[[str], asyncio.Lock],
-        private: Collection[str],
+        reuse: Reuse,
     ) -> None:
-        self._private = private
+        self._reuse = reuse
         self._client = client
         self._source = source
         self._metadata = client.leased(lease)
@@ -198,7 +197,7 @@ class _Pull:
         if not layer.parent or int(layer.descriptor["size"]) < AHEAD_BYTES or self._client.snapshotter != SNAPSHOTTER:
             return None
         async with self._ahead_slots:
-            if await self._has_snapshot(layer.parent) or not await self._must_unpack(layer.chain_id):
+            if await self._snapshot(layer.parent) or not await self._must_unpack(layer.chain_id):
                 return None
             key = f"ahead-{self._entropy.token(8)}-{layer.chain_id}"
             self._temporary_snapshots.push_async_callback(self._discard, key)
@@ -216,9 +215,16 @@ class _Pull:
     async def _fetch(self, descriptor: Mapping[str, Any]) -> None:
         digest, size = descriptor["digest"], int(descriptor["size"])
         async with self._slots:
-            if digest in self._private:
-                await self._source.verify(digest, size)
-            await self._source.deliver(digest, size, partial(self._store, digest, size))
+            await self._source.deliver(digest, size, partial(self._store_blob, digest, size))
+
+    async def _store_blob(self, digest: str, size: int, chunks: Chunks) -> None:
+        await self._store(digest, size, chunks)
+        # Read the owner only now, because another pull may have stored the blob in the meantime.
+        stored = await self._client.content.Info(
+            content_pb2.InfoRequest(digest=digest), metadata=self._metadata, timeout=10
+        )
+        if not self._reuse.allows(digest, stored.info.labels):
+            await self._source.verify(digest, size)
 
     async def _store_manifest(self, manifest: Manifest, labels: Mapping[str, str]) -> None:
         async def chunks(offset: int) -> AsyncIterator[bytes]:
@@ -263,7 +269,7 @@ class _Pull:
             offset = await send(content_pb2.STAT, total=size, expected=digest)
             async for chunk in chunks(offset):
                 offset = await send(content_pb2.WRITE, offset=offset, data=chunk)
-            await send(content_pb2.COMMIT, total=size, expected=digest, offset=offset)
+            await send(content_pb2.COMMIT, total=size, expected=digest, offset=offset, labels=self._reuse.labels)
         finally:
             call.cancel()
 
@@ -279,13 +285,14 @@ class _Pull:
 
     # --- snapshots ---
 
-    async def _has_snapshot(self, chain_id: str) -> bool:
+    async def _snapshot(self, chain_id: str) -> snapshots_pb2.StatSnapshotResponse | None:
         request = snapshots_pb2.StatSnapshotRequest(snapshotter=self._client.snapshotter, key=chain_id)
         stat = self._client.snapshots.Stat(request, metadata=self._metadata, timeout=10)
-        return await ignoring(stat, grpc.StatusCode.NOT_FOUND) is not None
+        return await ignoring(stat, grpc.StatusCode.NOT_FOUND)
 
     async def _must_unpack(self, chain_id: str) -> bool:
-        return chain_id in self._private or not await self._has_snapshot(chain_id)
+        snapshot = await self._snapshot(chain_id)
+        return snapshot is None or not self._reuse.allows(chain_id, snapshot.info.labels)
 
     async def _prepare(self, key: str, parent: str) -> Sequence[types_pb2.Mount]:
         request = snapshots_pb2.PrepareSnapshotRequest(snapshotter=self._client.snapshotter, key=key, parent=parent)
@@ -302,7 +309,9 @@ class _Pull:
             if volumes:
                 await capabilities.restore(self._client, layer.descriptor["digest"], mounts[0], volumes)
             commit = self._client.snapshots.Commit(
-                snapshots_pb2.CommitSnapshotRequest(snapshotter=snapshotter, name=layer.chain_id, key=key),
+                snapshots_pb2.CommitSnapshotRequest(
+                    snapshotter=snapshotter, name=layer.chain_id, key=key, labels=self._reuse.labels
+                ),
                 metadata=self._metadata,
                 timeout=30,
             )

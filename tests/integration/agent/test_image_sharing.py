@@ -195,7 +195,9 @@ async def test_private_images_stay_behind_the_registrys_access_control(machines,
     assert await first.status(second.host.enrolment.tls(), query) == 404, "it was pulled with a pod's Secret"
 
     await first.pull(registry.name, LOGIN)  # with the node's own credentials
-    assert await first.status(second.host.enrolment.tls(), query) == 200
+    assert await first.status(second.host.enrolment.tls(), query) == 404, "a node's certificate is not enough"
+    await first.load_images()
+    assert await first.status(second.host.enrolment.tls(), query) == 404
     user = ssl.create_default_context(cafile=plane.pki.ca_certificate)
     assert await first.status(user, query) == 401
     user.load_cert_chain(plane.users / "admin.crt", plane.users / "admin.key")
@@ -207,6 +209,13 @@ async def test_private_images_stay_behind_the_registrys_access_control(machines,
         del other.content[LAYER.digest]
         with pytest.raises(RuntimeFailure, match="HTTP 404"):
             await second.pull(name)
+    registry.requests.clear()
+    await second.pull(registry.name, LOGIN)
+    assert downloads(registry)[LAYER.digest] == 0, "a node with the same login gets it from the first node"
+
+    registry.scheme = ""
+    await first.pull(registry.name)
+    assert await first.status(second.host.enrolment.tls(), query) == 200, "the image has become public"
 
 
 def damaged(response):

@@ -1,11 +1,14 @@
 """An image on a node is used only by the pods that could have pulled it."""
 
+import asyncio
 import json
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from lab.images import Blob, BuiltImage
+from node.runtime.images import unpack
 from node.runtime.images.imagecache import ImageCache
 from node.runtime.interface import INVALID_IMAGE_NAME, ImageUser, PullSecret, RegistryAuth, RuntimeFailure
 from tests.integration.registries import Certificates, MockRegistry, noisy_image
@@ -80,6 +83,27 @@ async def test_another_registry_cannot_name_the_content_of_a_private_image(bench
             await node.pull(name, user=STRANGER)
         other.habit = lambda _exchange: False
         assert (await node.pull(other.add("1", secret), user=STRANGER)).digest == secret.digest
+
+
+@pytest.mark.parametrize("known", ["layer", "diff ID"])
+async def test_private_layers_that_no_image_lists_stay_private_after_a_restart(bench, private, known):
+    """A failed pull keeps its layers, as a running container keeps those of a replaced or removed image."""
+    secret, decoy = noisy_image(f"left behind: {known}", 10), noisy_image("y", 10)
+    with pytest.MonkeyPatch.context() as patch, pytest.raises(asyncio.CancelledError):  # noqa: PT012
+        patch.setattr(unpack._Pull, "_save_image_record", AsyncMock(side_effect=asyncio.CancelledError))
+        await bench.runtime.pull(private.add("1", secret), [LOGIN], user=OWNER)
+    node = await restarted(bench)
+    with MockRegistry() as other:
+        name = other.add("1", secret.manifest, secret.config)
+        if known == "diff ID":
+            document = json.loads(decoy.manifest.data) | {"config": secret.config.descriptor}
+            manifest = Blob(decoy.manifest.media_type, json.dumps(document).encode())
+            name = other.add("2", BuiltImage(manifest, secret.config, decoy.layers))
+        with pytest.raises(RuntimeFailure, match=r"unpacks to|HTTP 404"):
+            await node.pull(name, user=STRANGER)
+    private.requests.clear()
+    await node.pull(private.add("1", secret), [LOGIN], user=OWNER)
+    assert private.asked("GET", "blobs") == [], "the owner continues its pull"
 
 
 async def test_a_namespaces_image_is_found_only_for_its_pods_and_only_while_the_cluster_has_it(bench, tmp_path):
