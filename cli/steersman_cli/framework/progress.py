@@ -44,6 +44,7 @@ def transfer_progress() -> Iterator[TransferProgress]:
     """Show progress. Meanwhile SIGTERM acts like Ctrl-C, so that an interrupted transfer cleans up."""
     console = Console(stderr=True)
     columns = (BarColumn(), DownloadColumn(), TransferSpeedColumn())
+    interrupt = signal.signal(signal.SIGINT, signal.default_int_handler)  # a script's background job ignores SIGINT
     previous = signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
     bar = Progress(*columns, console=console, transient=True, redirect_stdout=False)
     try:
@@ -54,6 +55,7 @@ def transfer_progress() -> Iterator[TransferProgress]:
         if console.is_terminal:
             bar.stop()
         signal.signal(signal.SIGTERM, previous)
+        signal.signal(signal.SIGINT, interrupt)
 
 
 @contextmanager
