@@ -36,6 +36,7 @@ from control.admission import (
     storageclass,
     sysctls,
     tracecollectors,
+    trasheddata,
     trashperiod,
 )
 from control.admission.chain import (
@@ -81,6 +82,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     ingressannotations.validate,
     tracecollectors.validate,
     proxysettings.validate,
+    trasheddata.validate,
     trashperiod.validate,
     foreignsettings.validate,
 )
@@ -108,6 +110,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     externalips.validate: frozenset((("services", ""),)),
     tracecollectors.validate: frozenset((("services", ""),)),
     proxysettings.validate: frozenset((("namespaces", ""), ("configmaps", ""))),
+    trasheddata.validate: frozenset((("persistentvolumes", ""),)),
     trashperiod.validate: frozenset(
         (_CLAIMS, ("namespaces", ""), ("persistentvolumes", ""), ("storageclasses", "storage.k8s.io"))
     ),

@@ -86,10 +86,27 @@ async def list_volumes(client: AsyncClient, node: str = "") -> Listing:
     trash = await _visible_trash(client)
     in_trash = {(volume.node, volume.path) for volume in (*trash_before, *trash)}
     on_disk = {name: answer for name, answer in answers.items() if not isinstance(answer, str)}
+    in_trash |= {
+        (name, entry["path"]) for name, entries in on_disk.items() for entry in entries if entry.get("trashed")
+    }
+    # Another node may see the same disk. Its own outdated copy would have another UID.
+    trashed_data = {
+        (v.path, uid) for v in (*trash_before, *trash) if v.trashed for uid in (None, *v.trashed.volume_uids)
+    }
+    trashed_data |= {
+        (entry["path"], entry.get("uid"))
+        for name, entries in on_disk.items()
+        for entry in entries
+        if (name, entry["path"]) in in_trash
+    }
+
+    def is_trashed(orphan: Volume) -> bool:
+        return (orphan.path, orphan.document.get("uid")) in trashed_data or ("", orphan.path) in in_trash
+
     volumes = [
         volume
         for volume in compare(stored, nodes, on_disk)
-        if node in ("", volume.node) and not (volume.status == ORPHANED and (volume.node, volume.path) in in_trash)
+        if node in ("", volume.node) and not (volume.status == ORPHANED and is_trashed(volume))
     ]
     unsearched = {name: answer for name, answer in answers.items() if isinstance(answer, str)}
     return Listing(volumes, unsearched, [volume for volume in trash if node in ("", volume.node)])

@@ -1,0 +1,26 @@
+"""Refuses to adopt a trashed volume's data as an orphan. Adopting is also the first step in deleting an orphan.
+
+Trashed data can look orphaned to a user who may not list the trash, or on a second node that sees the same disk.
+"""
+
+from __future__ import annotations
+
+from control.admission.chain import CREATE, Request, View
+from steersman.errors import ApiError
+from steersman_common.localvolumes import ADOPTED, SELECTED_NODE
+from steersman_common.shell import shell_command
+from steersman_common.trash import RESTORING, TrashedVolume
+
+
+def validate(request: Request, view: View) -> ApiError | None:
+    annotations = request.subject["metadata"].get("annotations") or {}
+    if request.operation != CREATE or ADOPTED not in annotations:
+        return None
+    path = ((request.subject.get("spec") or {}).get("local") or {}).get("path")
+    for trashed in map(TrashedVolume.from_dict, view.objects(TrashedVolume.KIND, "")):
+        # Under another name, another node's outdated copy may be adopted.
+        is_same = trashed.name == request.name or trashed.spec.node == annotations.get(SELECTED_NODE)
+        if trashed.path == path and is_same and trashed.state != RESTORING:
+            command = shell_command("steer volume restore {}", trashed.name)
+            return request.forbidden(f"{path} is not orphaned, but in the trash. To get the data back, run `{command}`")
+    return None
