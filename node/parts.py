@@ -319,10 +319,10 @@ class Parts:
             claims=self.claim_usage.render,
             volumes=self.claim_usage.of_pod,
             proxy=data_plane.envoy.metrics,
-            stored=partial(volumes_on_disk, self.volumes.notes),
+            stored=lambda parents: volumes_on_disk(self.volumes.notes, parents, self.trash.paths()),
         )
         self.pages = Pages(self.metrics, reader, sources)
-        volume_streams = VolumeStreams(self.assignments, self.volumes.notes, config.cgroup_parent, self.trash.make_room)
+        volume_streams = VolumeStreams(self.assignments, self.volumes.notes, config.cgroup_parent, self.trash)
         inspections = InspectionServer(
             self.workers.find,
             self.pod_host.checkpoint.directory,

@@ -30,6 +30,7 @@ RESTORED_FROM: Final = "steersman.io/restored-from"  # annotation of a Persisten
 RESTORED_CLAIM: Final = "steersman.io/restored-claim"  # annotation of a claim: the deleted claim whose data it has
 # Annotation of a PersistentVolume: its class's period, because the volume may outlive the class.
 CLASS_PERIOD: Final = "steersman.io/class-trash-period"
+AGE: Final = "steersman.io/trash-age"  # annotation of a TrashedVolume: for how many seconds leaders have seen it
 GONE_HINT: Final = "It may have expired, or been erased by a user or to free disk space; see `steer volume list`"
 
 TRASHED, ERASING, RESTORING = "Trashed", "Erasing", "Restoring"

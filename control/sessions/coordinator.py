@@ -244,6 +244,8 @@ class Coordinator:
                 self._writer.local_volumes.submit(node, message.local_volume)
             case "trash_erasure":
                 self._writer.local_volumes.submit_erasure(node, message.trash_erasure)
+            case "replaced_data":
+                self._writer.local_volumes.submit_replaced(node, message.replaced_data)
             case "image_offer":
                 self._images.offer(node, message.image_offer)
             case "image_query":

@@ -8,9 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 
+import msgspec
+
+from control.controllers.storage.trash import trash_replaced
 from control.sessions.feed import Feeds
 from steersman.client import AsyncClient
+from steersman.clock import Clock
 from steersman.errors import ApiError
 from steersman.quantity import parse
 from steersman.v1 import node_pb2
@@ -18,6 +23,8 @@ from steersman_common import localvolumes as local
 from steersman_common.trash import TrashedVolume
 
 log = logging.getLogger(__name__)
+
+Report = node_pb2.LocalVolume | node_pb2.TrashErasure | node_pb2.ReplacedData
 
 
 def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
@@ -36,10 +43,11 @@ def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
 class LocalVolumeReports:
     """Writes the newest report of each volume."""
 
-    def __init__(self, client: AsyncClient, feeds: Feeds) -> None:
+    def __init__(self, client: AsyncClient, feeds: Feeds, clock: Clock) -> None:
+        self._clock = clock
         self._client = client
         self._feeds = feeds
-        self._waiting: dict[str, node_pb2.LocalVolume | node_pb2.TrashErasure] = {}
+        self._waiting: dict[str, Report] = {}
         self._ready = asyncio.Event()
 
     def submit(self, node: str, report: node_pb2.LocalVolume) -> None:
@@ -55,7 +63,22 @@ class LocalVolumeReports:
             self._waiting[report.name] = report
             self._ready.set()
 
-    async def _write(self, report: node_pb2.LocalVolume | node_pb2.TrashErasure) -> None:
+    def submit_replaced(self, node: str, report: node_pb2.ReplacedData) -> None:
+        """Queue a report about the previous data of one of the node's own volumes, or of a shared volume."""
+        volume, name = self._feeds.volumes.get("", report.volume), f"pvc-{report.uid}"
+        if volume is None or not local.is_local(volume) or self._feeds.volumes.get("", name) is not None:
+            return
+        if local.node_of(volume) == node or "hostPath" in msgspec.json.decode(volume.raw)["spec"]:
+            self._waiting[name] = report
+            self._ready.set()
+
+    async def _write(self, report: Report) -> None:
+        if isinstance(report, node_pb2.ReplacedData):
+            document = await self._client.get("persistentvolumes", report.volume)
+            is_valid = re.fullmatch(r"[-0-9a-f]{36}", report.uid)
+            if is_valid and document["spec"].get("claimRef", {}).get("uid", "") == report.claim_uid:
+                await trash_replaced(self._client, document, report.uid, report.data_id, self._clock.now())
+            return
         precondition = {"resourceVersion": str(report.revision)}
         if isinstance(report, node_pb2.LocalVolume):
             metadata = {**precondition, "annotations": annotations_of(report)}
@@ -75,7 +98,11 @@ class LocalVolumeReports:
                 try:
                     await self._write(report)
                 except (ApiError, ValueError) as error:
-                    is_outdated = isinstance(error, ApiError) and error.reason in ("Conflict", "NotFound")
+                    is_outdated = isinstance(error, ApiError) and error.reason in (
+                        "Conflict",
+                        "NotFound",
+                        "AlreadyExists",
+                    )
                     log.log(
                         logging.DEBUG if is_outdated else logging.WARNING,
                         "cannot update the state of volume %s: %s",

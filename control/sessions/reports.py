@@ -104,7 +104,7 @@ class StatusWriter:
         self._has_follow_ups = False  # the next batch continues a report, so it does not wait for more reports
         self._ready = asyncio.Event()
         self.drivers = NodeDrivers(client, feeds, sleep)
-        self.local_volumes = LocalVolumeReports(client, feeds)
+        self.local_volumes = LocalVolumeReports(client, feeds, clock)
 
     def submit(
         self, node: str, report: node_pb2.StatusReport, acknowledge: Callable[[node_pb2.StatusAck], None]

@@ -61,7 +61,7 @@ class EvictionManager:
         usage: PodUsage,
         remove_images: Callable[[], Awaitable[bool]],
         on_change: Callable[[], None],
-        trash_can_free: Callable[[int, bool], bool] = lambda _device, _inodes: False,
+        trash_can_free: Callable[[int, bool, int], bool] = lambda _device, _inodes, _missing: False,
     ) -> None:
         self._settings = settings
         self._host = host
@@ -103,9 +103,9 @@ class EvictionManager:
                     continue
                 target = threshold + settings.minimum_reclaim.get(reading.signal, Threshold()).of(reading.capacity)
                 before = self._shortages.get(key)
-                if reading.available < (target if before else threshold):
+                if (missing := (target if before else threshold) - reading.available) > 0:
                     if reading.device is not None and self._trash_can_free(
-                        reading.device, SIGNALS[reading.signal] == INODES
+                        reading.device, SIGNALS[reading.signal] == INODES, missing
                     ):
                         continue
                     shortages[key] = Shortage(reading, threshold, target, hard, before.since if before else now)

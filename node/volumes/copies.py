@@ -9,15 +9,15 @@ A clone appears when it is complete and synced. `freezing` thaws the original ev
 
 from __future__ import annotations
 
+import errno
 import os
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
-from node.volumes import diskimage, freezing
+from node.volumes import archives, diskimage, freezing, staging
 
 COPY: Final = ("cp", "--archive", "--reflink=auto", "--sparse=always")
 
@@ -40,9 +40,17 @@ def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatt
 def copy_directory(original: Path, fresh: Path) -> None:
     """Copy a directory's contents, with their owners, into a new one. Raises OSError."""
     try:
-        run(*COPY, f"{original}/.", str(fresh))
+        try:
+            run("env", "LC_ALL=C", *COPY, f"{original}/.", str(fresh))
+        except OSError as error:
+            if os.strerror(errno.ENAMETOOLONG) not in str(error):
+                raise
+            run("find", str(fresh), "-mindepth", "1", "-delete")
+            with archives.unpacking(fresh) as write, archives.packing(original, in_use=True) as chunks:
+                for chunk in chunks:
+                    write(chunk)
     except OSError:
-        shutil.rmtree(fresh, ignore_errors=True)  # the partial copy may have filled the disk
+        staging.remove(fresh)  # the partial copy may have filled the disk
         raise
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -21,6 +21,7 @@ from node.volumes import diskimage, provisioned, shared, staging
 from steersman import quantity
 from steersman._files import write_atomically
 from steersman_common.localvolumes import DEFAULT_PARENT
+from steersman_common.volumedata import data_id
 
 log = logging.getLogger(__name__)
 
@@ -34,6 +35,7 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
     claim = volume.spec.get("claimRef") or {}
     description = {
         "uid": volume.uid,
+        "dataId": data_id(volume.to_dict()),
         "claim": f"{claim['namespace']}/{claim['name']}" if claim else "",
         "capacity": str(volume.spec["capacity"]["storage"]),
         "storageClass": volume.spec.get("storageClassName", ""),
@@ -63,8 +65,11 @@ def image_capacity(image: Path, *, block: bool) -> str:
     return quantity.render("storage", image.stat().st_size if block else diskimage.capacity(image))
 
 
-def volumes_on_disk(notes: Path, class_parents: Iterable[str]) -> list[dict[str, Any]]:
-    """The volumes in the default directory, in those that have held volumes, and in `class_parents`. Raises OSError."""
+def volumes_on_disk(notes: Path, class_parents: Iterable[str], trashed: Container[str] = ()) -> list[dict[str, Any]]:
+    """The volumes in the default directory, in those that have held volumes, and in `class_parents`. Raises OSError.
+
+    The paths in `trashed` are marked, because the reader may have no permission to list the trash.
+    """
     paths: set[Path] = set()
     for parent in map(Path, {DEFAULT_PARENT, *_known_parents(notes), *class_parents}):
         with suppress(FileNotFoundError, NotADirectoryError):
@@ -73,7 +78,7 @@ def volumes_on_disk(notes: Path, class_parents: Iterable[str]) -> list[dict[str,
     for path in sorted(paths):
         with suppress(FileNotFoundError):  # it is being deleted
             volumes.append({**(provisioned.read_description(path) or _inferred(path)), "path": str(path)})
-    return volumes
+    return [volume | {"trashed": True} if volume["path"] in trashed else volume for volume in volumes]
 
 
 def _inferred(path: Path) -> dict[str, Any]:

@@ -22,7 +22,6 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import logging
-import shutil
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from pathlib import Path
@@ -245,7 +244,7 @@ def _will_copy_image(volume: PersistentVolume, notes: Path) -> bool:
 def _copy_directory(volume: PersistentVolume, original: Path) -> None:
     path = path_of(volume)
     temporary = path.with_name(f".{path.name}")
-    shutil.rmtree(temporary, ignore_errors=True)
+    staging.remove(temporary)
     temporary.mkdir()
     if quota.project_of(original):
         quota.limit(temporary, size_of(volume))

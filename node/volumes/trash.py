@@ -1,6 +1,7 @@
 """The node's part of the volume trash, which keeps the data of deleted claims for a while.
 
-The node erases a trashed volume when it expires or is deleted. When a disk runs low, the oldest are erased early.
+The node erases a trashed volume when it expires or is deleted. When a disk runs low, some are erased early
+(`trashshares`).
 
 To free space, the node asks the control plane to delete the TrashedVolume, so that a concurrent restore either wins or
 is refused. If no answer comes, the node erases a local volume anyway: the full disk may be what stops the control plane.
@@ -15,8 +16,7 @@ import shutil
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from functools import partial
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -24,7 +24,7 @@ from node.events import EventRecorder
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, quota, trashfiles
+from node.volumes import diskimage, provisioned, quota, replaced, trashfiles, trashshares
 from steersman.clock import Clock
 from steersman.types import Namespace
 from steersman.v1 import node_pb2
@@ -48,6 +48,8 @@ class _Progress:
 
     device: int | None = None  # the disk's device, or None until the volume has been unmounted
     usage: tuple[int, int] | None = None  # bytes and inodes
+    # Whether its bytes, and its inodes, are within its namespace's share.
+    is_guaranteed: list[bool] = field(default_factory=lambda: [False, False])
     is_empty: bool = False  # the data is deleted
     is_erased: bool = False  # the description and the note are deleted too
     error: str = ""
@@ -83,21 +85,35 @@ class Trash:
         self._progress: dict[str, _Progress] = defaultdict(_Progress)  # by UID
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
-        self._requests: list[tuple[int, int]] = []  # the device and the bytes that each `make_room` waits for
+        self._requests: list[tuple[int, str, int]] = []  # the device, namespace and bytes of each `make_room`
+        self._has_replaced = True  # whether there may be replaced data to report
 
-    def can_free(self, device: int, inodes: bool) -> bool:
-        """Return whether erasing trash may still free space or `inodes` on a disk, so that eviction should wait."""
+    def paths(self) -> set[str]:
+        """Return the paths of the trashed volumes. Any thread may call this."""
+        return {trashed.path for trashed in list(self._trash.values())}
+
+    def collect_replaced(self) -> None:
+        """Put the data that a restore has just replaced into the trash. Any thread may call this."""
+        self._has_replaced = True
+
+    def keep_free(self, directory: Path) -> int:
+        """Return the free bytes below which a disk loses trash or pods. Blocks, and raises OSError."""
+        return self._thresholds(directory.stat().st_dev)[0] + _margin(shutil.disk_usage(directory).total)
+
+    def can_free(self, device: int, inodes: bool, missing: int = 0) -> bool:
+        """Return whether the trash may still free the `missing` bytes or `inodes` on a disk, so that eviction should wait."""
         now = self._clock.monotonic()
         if device in self._freed_at and now - self._freed_at[device] < 2 * TICK_S:
             return True  # some file systems free blocks in the background
-        volumes = [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]
-        return now - self._worked_at < STALLED_S and any(
-            progress.device in (device, None)
-            and not progress.is_empty
-            and not progress.retry_at
-            and (progress.usage is None or progress.usage[1 if inodes else 0] > 0)
-            for progress in volumes
-        )
+        if now - self._worked_at >= STALLED_S:
+            return False
+        guaranteed = 0
+        for progress in [self._progress[trashed.uid] for trashed in self._unused() if not trashed.is_shared]:
+            if progress.device in (device, None) and not progress.is_empty and not progress.retry_at:
+                if progress.usage is None or (progress.usage[inodes] > 0 and not progress.is_guaranteed[inodes]):
+                    return True
+                guaranteed += progress.usage[inodes]
+        return guaranteed > missing
 
     async def make_room(self, volume: PersistentVolume) -> None:
         """Wait until the disk can take a new image of a reserved volume, unless the trash cannot help. Raises OSError."""
@@ -107,10 +123,11 @@ class Trash:
         if not candidates or not _must_reserve(volume):
             return
         directory, device, needed = await self._in_thread(_new_reservation, volume)
-        if needed > await self._in_thread(lambda: _free(directory) + self._erasable(device, candidates)):
+        request = (device, _namespace_of(volume), needed)
+        if not await self._in_thread(self._for_reservation, directory, candidates, _namespace_of(volume), needed):
             return
         deadline = self._clock.monotonic() + STALLED_S
-        self._requests.append((device, needed))
+        self._requests.append(request)
         try:
             while (
                 await self._in_thread(_free, directory) < needed
@@ -119,12 +136,13 @@ class Trash:
             ):
                 await self._sleep(TICK_S)
         finally:
-            self._requests.remove((device, needed))
+            self._requests.remove(request)
 
     async def run(self) -> None:
         """Work until cancelled. Each shared directory has its own task, because its server may hang."""
         tasks: dict[Path | None, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as group:
+            group.create_task(self._report_replaced())
             while True:
                 for uid in self._progress.keys() - {trashed.uid for trashed in self._trash.values()}:
                     del self._progress[uid]
@@ -135,6 +153,22 @@ class Trash:
                     if directory not in tasks or tasks[directory].done():
                         tasks[directory] = group.create_task(self._synchronize(volumes))
                 await self._sleep(TICK_S)
+
+    async def _report_replaced(self) -> None:
+        while True:
+            if self._has_replaced:
+                self._has_replaced = False
+                try:
+                    for report in await self._in_thread(
+                        replaced.unreported, self._notes, {*self._trash, *self._volumes}
+                    ):
+                        self._send(node_pb2.AgentMessage(replaced_data=report))
+                        self._has_replaced = True
+                except OSError as error:
+                    log.warning(
+                        "replaced data cannot be moved to the trash, and stays as an orphaned volume: %s", error
+                    )
+            await self._sleep(TICK_S)
 
     def _unused(self) -> list[TrashedVolume]:
         """The volumes that nobody is restoring or using, oldest first."""
@@ -195,38 +229,46 @@ class Trash:
     def _victims(
         self, device: int, candidates: Sequence[TrashedVolume], volumes: Iterable[PersistentVolume]
     ) -> list[TrashedVolume]:
-        """The oldest volumes that free enough of a disk. Blocks, and raises OSError."""
+        """The volumes that free enough of a disk. Blocks, and raises OSError."""
         if trashfiles.device_of(candidates[0]) != device:
             raise OSError("its disk was mounted or unmounted")
-        disk = os.statvfs(Path(candidates[0].path).parent)
-        free = disk.f_bavail * disk.f_frsize
-        least_bytes, least_inodes = self._thresholds(device)
-        margin = max(diskimage.MINIMUM_ROOM, min(MARGIN_BYTES_MAX, MARGIN_SHARE * disk.f_blocks * disk.f_frsize))
-        missing_bytes = least_bytes + margin - free
-        missing_inodes = least_inodes + min(MARGIN_INODES_MAX, MARGIN_SHARE * disk.f_files) - disk.f_favail
-        requested = [size for requested_device, size in list(self._requests) if requested_device == device]
-        for needed in (*requested, *map(partial(_waiting_reservation, device), volumes)):
-            # A reservation that would fail anyway is no reason to erase anything.
-            if free < needed <= free + self._erasable(device, candidates):
-                missing_bytes = max(missing_bytes, needed - free)
-        victims = []
-        for trashed in candidates:
-            if missing_bytes <= 0 and missing_inodes <= 0:
-                break
-            size, inodes = self._usage(trashed)
-            if min(size, missing_bytes) <= 0 and min(inodes, missing_inodes) <= 0:
-                continue  # erasing this volume would not reduce the shortage
-            missing_bytes, missing_inodes = missing_bytes - size, missing_inodes - inodes
-            victims.append(trashed)
-        return victims
+        directory = Path(candidates[0].path).parent
+        disk, (least_bytes, least_inodes) = os.statvfs(directory), self._thresholds(device)
+        size, chosen = disk.f_blocks * disk.f_frsize, list[trashshares.Entry]()
+        requests = [request[1:] for request in list(self._requests) if request[0] == device]
+        requests += [(_namespace_of(volume), _waiting_reservation(device, volume)) for volume in volumes]
+        for namespace, needed in requests:
+            chosen = chosen or self._for_reservation(directory, candidates, namespace, needed)
+        for inodes, capacity, free, threshold, margin in (
+            (False, size, disk.f_bavail * disk.f_frsize, least_bytes, _margin(size)),
+            (True, disk.f_files, disk.f_favail, least_inodes, min(MARGIN_INODES_MAX, MARGIN_SHARE * disk.f_files)),
+        ):
+            if free < threshold + margin and not chosen:
+                entries = [self._entry(trashed, inodes) for trashed in candidates]
+                kept = trashshares.guaranteed(entries, capacity)
+                for entry in entries:
+                    self._progress.get(entry.uid, _Progress()).is_guaranteed[inodes] = entry in kept
+                chosen = trashshares.for_shortage(entries, kept, free, threshold, margin)
+        uids = {entry.uid for entry in chosen}
+        return [trashed for trashed in candidates if trashed.uid in uids]
 
-    def _erasable(self, device: int, candidates: Iterable[TrashedVolume]) -> int:
-        """How many bytes erasing these volumes would free on a disk. Blocks."""
-        total = 0
+    def _for_reservation(
+        self, directory: Path, candidates: Iterable[TrashedVolume], namespace: str, needed: int
+    ) -> list[trashshares.Entry]:
+        """The volumes to erase so that a namespace can reserve bytes on a directory's disk. Blocks, and raises OSError."""
+        if not needed or needed <= (disk := shutil.disk_usage(directory)).free:
+            return []
+        entries = []
         for trashed in candidates:
             with suppress(OSError):
-                total += self._usage(trashed)[0] if trashfiles.device_of(trashed) == device else 0
-        return total
+                if trashfiles.device_of(trashed) == directory.stat().st_dev:
+                    entries.append(self._entry(trashed, inodes=False))
+        return trashshares.for_reservation(
+            entries, trashshares.guaranteed(entries, disk.total), namespace, needed - disk.free
+        )
+
+    def _entry(self, trashed: TrashedVolume, inodes: bool) -> trashshares.Entry:
+        return trashshares.Entry(trashed.uid, trashed.spec.namespace, self._usage(trashed)[inodes])
 
     def _usage(self, trashed: TrashedVolume) -> tuple[int, int]:
         progress = self._progress.get(trashed.uid) or _Progress()
@@ -269,6 +311,14 @@ class Trash:
         namespace = self._namespaces.get(claim.get("namespace", ""))
         if namespace is not None and namespace.uid == trashed.spec.namespace_uid and {"kind", "uid"} <= claim.keys():
             self._events.about(claim, reason, message, warning=True)  # the claim's users cannot read the node's events
+
+
+def _margin(disk_size: int) -> int:
+    return max(diskimage.MINIMUM_ROOM, min(MARGIN_BYTES_MAX, int(MARGIN_SHARE * disk_size)))
+
+
+def _namespace_of(volume: PersistentVolume) -> str:
+    return str((volume.spec.get("claimRef") or {}).get("namespace", ""))
 
 
 def _free(directory: Path) -> int:

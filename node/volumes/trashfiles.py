@@ -24,7 +24,7 @@ def _volume(trashed: TrashedVolume) -> PersistentVolume:
 
 def _user_of(trashed: TrashedVolume) -> str | None:
     """The UID of the last PersistentVolume that used the data; None if that is not recorded."""
-    return provisioned.read_description(Path(trashed.path)).get("uid")
+    return provisioned.read_description(Path(trashed.path)).get("uid") or None  # "" just after an import
 
 
 def _half_erased(path: Path) -> Path:

@@ -2,13 +2,29 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from contextlib import suppress
 from pathlib import Path
 
+from node.host.commands import run
+
 
 def tree_size(directory: Path) -> tuple[int, int]:
     """Return a tree's disk usage in bytes and inodes. Hard links count once, and vanished files are skipped."""
+    try:
+        return _walk(directory)
+    except OSError as error:
+        if error.errno != errno.ENAMETOOLONG:
+            raise
+    size, inodes = (  # du has no limit for paths, and exits with 1 if a file vanishes
+        int(run("du", "--summarize", unit, f"{directory}/", success_codes=(0, 1)).partition("\t")[0] or 0)
+        for unit in ("--block-size=1", "--inodes")
+    )
+    return size, inodes
+
+
+def _walk(directory: Path) -> tuple[int, int]:
     total, inodes, seen, waiting = 0, 1, set(), [directory]
     while waiting:
         with suppress(FileNotFoundError, NotADirectoryError), os.scandir(waiting.pop()) as entries:

@@ -3,17 +3,22 @@
 The `persistentvolumes` controller calls `move_to_trash`, and the controller here does the rest.
 `steersman_common.trash` describes the states. Each step is one write, and at every moment the data has a
 PersistentVolume, a TrashedVolume or both.
+
+No wall clock can expire a volume by itself, because it may be wrong for a whole boot. Leaders also count the period on
+their monotonic clocks, and save the count in the annotation `AGE`. Time during which the cluster is off does not count.
 """
 
 from __future__ import annotations
 
 import datetime as dt
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
 from control.controllers.storage.provisioning import claim_reference
 from steersman import ApiError, AsyncClient
+from steersman._mergepatch import merge_patch
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import (
     NORMAL,
@@ -26,14 +31,24 @@ from steersman._reconciliation.intents import (
     RecordEvent,
     Result,
 )
+from steersman._wallclock import is_future
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Namespace, Node
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common import localvolumes as local
-from steersman_common.trash import NAMESPACE_UID, RESTORED_FROM, RESTORING, TrashedVolume, restore_problem
+from steersman_common.trash import (
+    AGE,
+    NAMESPACE_UID,
+    RESTORED_FROM,
+    RESTORING,
+    SETTINGS_NAMESPACE,
+    TrashedVolume,
+    period_of,
+    restore_problem,
+)
+from steersman_common.volumedata import DATA_ID
 
-# A new leader waits this long before expiring volumes, so that NTP can correct its clock after a boot.
-CLOCK_GRACE_S: Final = 600.0
+SAVE_AGE_S: Final = 1800.0  # each new leader can delay an expiry by this much
 REMEMBERED_UIDS: Final = 20  # how many of its earlier UIDs a restored volume records
 # Annotations that do not apply to a restored volume.
 TRANSIENT: Final = (local.COPY_OF, local.MOVING_TO, local.LOSS_ACCEPTED, local.PROBLEM, local.PROBLEM_MESSAGE)
@@ -78,6 +93,29 @@ def _trashed_volume(volume: PersistentVolume, disposal: Disposal, now: dt.dateti
     }
 
 
+async def trash_replaced(
+    client: AsyncClient, document: dict[str, Any], uid: str, data_id: str, now: dt.datetime
+) -> None:
+    """Put a volume's previous data, which its node has renamed to "pvc-UID", into the trash. Raises ApiError.
+
+    With a period of 0, the data expires at once.
+    """
+    name, source = f"pvc-{uid}", "local" if "local" in document["spec"] else "hostPath"
+    path = PurePosixPath(document["spec"][source]["path"]).with_name(name)
+    annotations = dict.fromkeys(
+        (RESTORED_FROM, local.ADOPTED, local.COPIED_TO, local.MOVED_FROM, local.ACTUAL_CAPACITY)
+    )
+    metadata = {"name": name, "uid": uid, "annotations": annotations | {DATA_ID: data_id}}
+    spec = {source: {"path": str(path)}, "persistentVolumeReclaimPolicy": "Delete"}
+    document = merge_patch(document, {"metadata": metadata, "spec": spec})
+    volume = PersistentVolume.from_dict(document)
+    classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
+    period_s = period_of(
+        volume, classes.get(volume.spec.storage_class_name), await client.get(Namespace, SETTINGS_NAMESPACE)
+    )
+    await client.create(_trashed_volume(volume, Disposal(document, period_s, None), now))
+
+
 async def namespace_uid_of(client: AsyncClient, claim: PersistentVolumeClaim) -> str:
     """The UID of a claim's namespace; "" if the claim is gone.
 
@@ -100,7 +138,7 @@ class View:
     Attributes:
         requests: the pending claims that name the volume, oldest first, each with the UID of its namespace.
         node: the node that can erase the data; "" if there is none in the cluster.
-        remaining_s: the remaining retention time, by the monotonic clock.
+        age_s: how long the volume has been in the trash, by monotonic clocks.
         is_binding: whether the claim of the PersistentVolume is still pending.
     """
 
@@ -108,7 +146,7 @@ class View:
     volume: PersistentVolume | None = None
     requests: tuple[tuple[PersistentVolumeClaim, str], ...] = ()
     node: str = ""
-    remaining_s: float = 0.0
+    age_s: float = 0.0
     is_binding: bool = False
 
 
@@ -136,11 +174,25 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         plan.add(_set_erasable(trashed, erasable=False), f"{claim.key} requests {trashed.name}")
     elif trashed.state == RESTORING:
         plan.add(_set_erasable(trashed, erasable=True), f"no claim requests {trashed.name} any more")
-    elif (remaining_s := max(view.remaining_s, (parse_time(trashed.spec.expiration_time) - now).total_seconds())) > 0:
-        return Result(plan.result().intents, requeue_after=remaining_s)
+    elif (remaining_s := _remaining_s(trashed, view.age_s, now)) > 0:
+        if view.age_s >= _saved_age_s(trashed) + SAVE_AGE_S:
+            patch = {"metadata": {"annotations": {AGE: str(int(view.age_s))}}}
+            plan.add(Patch(TrashedVolume, trashed.name, patch, uid=trashed.uid))
+        return Result(plan.result().intents, requeue_after=min(remaining_s, SAVE_AGE_S))
     else:
         plan.add(_delete(trashed), f"{trashed.name} has expired")
     return plan.result()
+
+
+def _remaining_s(trashed: TrashedVolume, age_s: float, now: dt.datetime) -> float:
+    created, expires = parse_time(trashed.metadata.creation_timestamp), parse_time(trashed.spec.expiration_time)
+    by_date = 0.0 if is_future(created, now) else (expires - now).total_seconds()
+    return max((expires - created).total_seconds() - age_s, by_date)
+
+
+def _saved_age_s(trashed: TrashedVolume) -> float:
+    text = trashed.metadata.annotations.get(AGE, "")
+    return float(text) if text.isdecimal() else 0.0
 
 
 def _entitled_claim(view: View, plan: Plan) -> PersistentVolumeClaim | None:
@@ -166,7 +218,6 @@ def _delete(trashed: TrashedVolume) -> Delete:
 def _restored_volume(trashed: TrashedVolume, claim: PersistentVolumeClaim) -> dict[str, Any]:
     old = trashed.volume.metadata
     annotations = {
-        local.LAYOUT: local.DIRECTORY,  # a placeholder that keeps the volume from starting empty; its node corrects it
         **old.annotations,
         local.SELECTED_NODE: trashed.spec.node,
         NAMESPACE_UID: trashed.spec.namespace_uid,
@@ -196,14 +247,14 @@ class TrashController(Controller[str, View]):
         self._volumes = context.cache(PersistentVolume)
         self._claims = context.cache(PersistentVolumeClaim, requested_volume=_requested_volume)
         self._nodes = context.cache(Node)
-        self._deadlines: dict[str, float] = {}  # by name, on the monotonic clock
+        self._trashed_at: dict[str, float] = {}  # by UID, on the monotonic clock
 
     def watch(self, enqueue: Enqueue) -> None:
         def trash_changed(old: TrashedVolume | None, new: TrashedVolume | None) -> None:
             trashed = new or old
             assert trashed is not None
-            if old is None or new is None or old.spec.expiration_time != new.spec.expiration_time:
-                self._deadlines.pop(trashed.name, None)
+            if new is None:
+                self._trashed_at.pop(trashed.uid, None)
             enqueue(trashed.name, self._trash.change_revision)
 
         def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
@@ -239,7 +290,7 @@ class TrashController(Controller[str, View]):
         requests = tuple([(claim, await namespace_uid_of(self._client, claim)) for claim in claims])
         if trashed is None:
             return View(None, requests=requests)
-        return View(trashed, None, requests, self._eraser(trashed), self._remaining_s(trashed))
+        return View(trashed, None, requests, self._eraser(trashed), self._age_s(trashed))
 
     def _eraser(self, trashed: TrashedVolume) -> str:
         """Return the node that erases the data.
@@ -251,11 +302,6 @@ class TrashController(Controller[str, View]):
             return volume_node.name
         return min((node.name for node in self._nodes.list() if node.ready and trashed.is_shared), default="")
 
-    def _remaining_s(self, trashed: TrashedVolume) -> float:
-        """Return the remaining retention time by the monotonic clock, so that a wall clock jump erases nothing."""
-        if trashed.name not in self._deadlines:
-            expires = parse_time(trashed.spec.expiration_time)
-            period_s = (expires - parse_time(trashed.metadata.creation_timestamp)).total_seconds()
-            remaining_s = max(CLOCK_GRACE_S, (expires - self._clock.now()).total_seconds())
-            self._deadlines[trashed.name] = self._clock.monotonic() + min(period_s, remaining_s)
-        return self._deadlines[trashed.name] - self._clock.monotonic()
+    def _age_s(self, trashed: TrashedVolume) -> float:
+        now = self._clock.monotonic()
+        return now - self._trashed_at.setdefault(trashed.uid, now - _saved_age_s(trashed))

@@ -12,7 +12,7 @@ from __future__ import annotations
 import shutil
 import subprocess
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -23,7 +23,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, freezing, provisioned, shared, staging
 from node.volumes.usage import tree_size
 
-# The share of a disk that a copy must leave free. By default, a node evicts pods when less than 15% of its disk is free.
+# The share of a disk that a copy leaves free for the pods' writes, even if the disk has no eviction threshold.
 KEEP_FREE: Final = 0.15
 KEEP_FREE_MAX: Final = 20 << 30  # bytes
 
@@ -64,11 +64,16 @@ def _source(volume: PersistentVolume, notes: Path) -> Path:
 
 @contextmanager
 def captured(
-    volumes: Sequence[PersistentVolume], pod_cgroups: Mapping[str, Sequence[str]], notes: Path, limit_s: int
+    volumes: Sequence[PersistentVolume],
+    pod_cgroups: Mapping[str, Sequence[str]],
+    notes: Path,
+    limit_s: int,
+    keep_free: Callable[[Path], int],
 ) -> Iterator[Sources]:
     """Yield copies of the volumes, and delete them when the block ends.
 
-    `pod_cgroups` maps each volume's name to the cgroups of its pods.
+    `pod_cgroups` maps each volume's name to the cgroups of its pods. `keep_free` returns the bytes that the copies must
+    leave free on a directory's disk.
 
     Raises ConfigError, OSError.
     """
@@ -78,7 +83,7 @@ def captured(
         return
     with ExitStack() as cleanup:
         paths = [cleanup.enter_context(staging.staged(provisioned.path_of(v), "backup", notes)) for v in volumes]
-        if reason := _lack_of_space(volumes, paths):
+        if reason := _lack_of_space(volumes, paths, keep_free):
             yield Sources(originals, reason)
             return
         _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s)
@@ -128,7 +133,7 @@ def _opened(volume: PersistentVolume, path: Path) -> Path:
     return path
 
 
-def _lack_of_space(volumes: Sequence[PersistentVolume], paths: Sequence[Path]) -> str:
+def _lack_of_space(volumes: Sequence[PersistentVolume], paths: Sequence[Path], keep_free: Callable[[Path], int]) -> str:
     """Why the disks cannot take the copies; "" if they can."""
     needed: Counter[int] = Counter()  # bytes, by device
     for volume, path in zip(volumes, paths, strict=True):
@@ -137,7 +142,7 @@ def _lack_of_space(volumes: Sequence[PersistentVolume], paths: Sequence[Path]) -
         image, device = provisioned.image_of(volume), path.parent.stat().st_dev
         needed[device] += image.stat().st_blocks * 512 if image.exists() else tree_size(provisioned.path_of(volume))[0]
         disk = shutil.disk_usage(path.parent)
-        spare = disk.free - min(KEEP_FREE_MAX, int(KEEP_FREE * disk.total))
+        spare = disk.free - max(keep_free(path.parent), min(KEEP_FREE_MAX, int(KEEP_FREE * disk.total)))
         if needed[device] > spare:
             return f"a copy needs {needed[device] >> 20} MiB, and the disk of {path.parent} can spare {max(0, spare) >> 20} MiB"
     return ""

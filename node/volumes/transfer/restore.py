@@ -1,7 +1,8 @@
 """Fills a new volume beside the old one, and renames it into place when it is complete.
 
 No pod ever sees a partly restored volume, and a restore that fails changes nothing. The new volume is created like any
-other, so it gets this node's kind of size limit whatever kind it had before.
+other, so it gets this node's kind of size limit whatever kind it had before. The old data goes to the trash
+(`replaced`).
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from node.host import mounts as kernel
 from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, inventory, provisioned, shared, staging
+from node.volumes import diskimage, inventory, provisioned, replaced, shared, staging
 from node.volumes.interface import make_directory
 from steersman._files import sync_directory
 from steersman_common.localvolumes import DIRECTORY, IMAGE, SIZE
@@ -28,22 +29,41 @@ class DataExistsError(ConfigError):
 
 
 class Restore:
-    """The restore of one volume. `check_unused` raises ConfigError if a pod uses the volume."""
+    """The restore of one volume. `check_unused` raises ConfigError if a pod uses the volume.
+
+    `is_assigned` says whether the PersistentVolume is on this node already. `replaced` is the old data's new name.
+    """
 
     def __init__(
-        self, volume: PersistentVolume, notes: Path, check_unused: Callable[[], None], *, overwrite: bool
+        self,
+        volume: PersistentVolume,
+        notes: Path,
+        check_unused: Callable[[], None],
+        *,
+        overwrite: bool,
+        is_assigned: bool,
     ) -> None:
         self._volume = volume
         self._path = provisioned.path_of(volume)
         self._notes = notes
         self._check_unused = check_unused
         self._overwrite = overwrite
+        self._is_assigned = is_assigned
+        self.replaced = ""
+
+    def _has_data(self) -> bool:
+        return (self._path.is_dir() and any(self._path.iterdir())) or provisioned.has_data(self._volume, self._notes)
+
+    def _was_used(self) -> bool:
+        """Whether pods may have written to the present data. Otherwise an interrupted import left it."""
+        if shared.is_shared(self._volume):
+            return bool(self._volume.uid)
+        return self._is_assigned or provisioned.read_description(self._path).get("uid") != ""
 
     def _check(self) -> None:
         if shared.is_shared(self._volume):
             shared.check(self._path)
-        has_files = self._path.is_dir() and any(self._path.iterdir())
-        if has_files or provisioned.has_data(self._volume, self._notes):
+        if self._has_data():
             if not self._overwrite:
                 raise DataExistsError(f"{self._path} already has data")
             self._check_unused()
@@ -69,8 +89,8 @@ class Restore:
         metadata = replace(volume.metadata, name=path.name, annotations=annotations)
         return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
 
-    def commit(self, directory: Path) -> str:
-        """Replace the volume's data with the unpacked data, and return its layout. Raises ConfigError, OSError."""
+    def seal(self, directory: Path) -> Path:
+        """Check and sync the unpacked data. Returns its image or directory. Raises ConfigError, OSError."""
         run("sync", "--file-system", str(directory))
         new_image = directory / BLOCK_FILE if provisioned.is_block(self._volume) else staging.image_at(directory)
         if provisioned.is_block(self._volume):
@@ -78,16 +98,23 @@ class Restore:
         elif new_image.exists():
             kernel.unmount(directory)
             directory.rmdir()
-        with provisioned.volume_lock(self._volume), staging.staged(self._path, "replaced", self._notes) as replaced:
+        return new_image if new_image.exists() else directory
+
+    def commit(self, sealed: Path) -> str:
+        """Replace the volume's data with the sealed data, and return its layout. Raises ConfigError, OSError."""
+        with provisioned.volume_lock(self._volume), staging.staged(self._path, "replaced", self._notes) as discarded:
             self._check()
-            image = provisioned.image_of(self._volume)
+            image, old = provisioned.image_of(self._volume), discarded
+            if self._has_data() and self._was_used():
+                old = replaced.new_place(self._volume, self._notes)
+                self.replaced = old.name
             kernel.unmount(self._path)
-            if self._path.exists():
-                self._path.rename(replaced)
             if image.exists():
                 diskimage.detach(image)
-                image.rename(staging.image_at(replaced))
-            new_image.rename(image) if new_image.exists() else directory.rename(self._path)
+                image.rename(staging.image_at(old))
+            if self._path.exists():
+                self._path.rename(old)
+            sealed.rename(self._path if sealed.is_dir() else image)
             provisioned.record_layout(self._volume, self._notes)
             if not shared.is_shared(self._volume):
                 # Without a UID, the data is listed as orphaned until a PersistentVolume on this node names it.

@@ -8,13 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import subprocess
-import tempfile
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import IO, Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
 
@@ -23,22 +21,20 @@ from node.podspec.environment import ConfigError
 from node.runtime.oci.cgroups import pod_path
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import inventory, provisioned
+from node.volumes import archives, inventory, provisioned
 from node.volumes.transfer import export
 from node.volumes.transfer.restore import DataExistsError, Restore
+from node.volumes.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
-from steersman_common import volumearchives as archives
 from steersman_common.localvolumes import is_local
 from steersman_common.references import claim_names
 
 T = TypeVar("T")
 Frame = pb.StreamFrame
 
-CHUNK: Final = 256 << 10  # bytes per frame
 POLL_S: Final = 0.2  # how soon a waiting thread notices that its stream broke
 BUSY_WAIT_S: Final = 30.0  # how long to wait for a volume's previous transfer to clean up
-ERROR_TAIL: Final = 1000  # how much of tar's error output is reported
 
 
 class Peer(Protocol):
@@ -78,13 +74,11 @@ class _BlockingPeer:
 class VolumeStreams:
     """The volume transfers of one node. `notes` is the directory of the agent's volume records (see `provisioned`)."""
 
-    def __init__(
-        self, assignments: Assignments, notes: Path, cgroup_parent: str, make_room: provisioned.MakeRoom
-    ) -> None:
+    def __init__(self, assignments: Assignments, notes: Path, cgroup_parent: str, trash: Trash) -> None:
         self._assignments = assignments
         self._notes = notes
         self._cgroup_parent = cgroup_parent
-        self._make_room = make_room
+        self._trash = trash
         self._busy: set[Path] = set()
         self._busy_changed = threading.Condition()
 
@@ -112,7 +106,7 @@ class VolumeStreams:
             if start.mode in (start.EXPORT, start.EXPORT_UNUSED):
                 self._export(start, volumes, peer)
             elif start.mode in (start.IMPORT, start.IMPORT_OVERWRITE) and len(volumes) == 1:
-                self._import(volumes[0], peer, overwrite=start.mode == start.IMPORT_OVERWRITE)
+                self._import(volumes[0], peer, overwrite=start.mode == start.IMPORT_OVERWRITE, hold=start.hold)
             else:
                 raise ConfigError("the call must export volumes, or import exactly one")
 
@@ -150,33 +144,43 @@ class VolumeStreams:
                 volume.name: [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
                 for volume in volumes
             }
-            opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds)
+            opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds, self._trash.keep_free)
         with opened as sources:
             peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason)))
-            exit_codes = (0, archives.FILES_CHANGED) if sources.live_reason else (0,)
             for volume, path in zip(volumes, sources.paths, strict=True):
                 digest = hashlib.sha256()
-                with _tar(archives.create_command(path, block=provisioned.is_block(volume)), exit_codes) as (_, output):
-                    while chunk := output.read(CHUNK):
+                with archives.packing(
+                    path, block=provisioned.is_block(volume), in_use=bool(sources.live_reason)
+                ) as chunks:
+                    for chunk in chunks:
                         digest.update(chunk)
                         peer.send(Frame(stdout=chunk))
                 peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
 
-    def _import(self, volume: PersistentVolume, peer: _BlockingPeer, *, overwrite: bool) -> None:
-        restore = Restore(volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite)
-        with restore.directory(lambda: peer.wait(lambda: self._make_room(volume))) as directory:
-            peer.send(Frame(volumes_ready=pb.VolumesReady()))
+    def _import(self, volume: PersistentVolume, peer: _BlockingPeer, *, overwrite: bool, hold: bool) -> None:
+        is_assigned = volume.name in self._assignments.volumes
+        restore = Restore(
+            volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite, is_assigned=is_assigned
+        )
+        with restore.directory(lambda: peer.wait(lambda: self._trash.make_room(volume))) as directory:
+            peer.send(Frame(volumes_ready=pb.VolumesReady(holds=hold)))
             digest = hashlib.sha256()
-            with _tar(archives.extract_command(directory, block=provisioned.is_block(volume))) as (tar_input, _):
+            with archives.unpacking(directory, block=provisioned.is_block(volume)) as write:
                 while (frame := peer.receive()).WhichOneof("frame") == "stdin":
                     digest.update(frame.stdin)
-                    # A broken pipe means that tar has reached the archive's end, or failed with an exit code.
-                    with suppress(BrokenPipeError):
-                        tar_input.write(frame.stdin)
+                    write(frame.stdin)
                 if frame.volume_end.sha256 != digest.hexdigest():
                     raise ConfigError("the archive is incomplete or damaged, so the volume was not changed")
-            layout = restore.commit(directory)
-        peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout)))
+            sealed = restore.seal(directory)
+            if hold:
+                peer.send(Frame(volumes_ready=pb.VolumesReady()))
+                if not peer.receive().HasField("volume_end"):
+                    raise ConfigError("the import was cancelled, so the volume was not changed")
+            try:
+                layout = restore.commit(sealed)
+            finally:
+                self._trash.collect_replaced()
+        peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout, replaced=restore.replaced)))
 
 
 def _decode(document: bytes) -> PersistentVolume:
@@ -193,31 +197,3 @@ def _decode(document: bytes) -> PersistentVolume:
     if not (is_local(volume) and path.is_absolute() and named_as_volume and "/" not in volume.name):
         raise ConfigError(f"{volume.name} was not provisioned by the cluster")
     return volume
-
-
-@contextmanager
-def _tar(command: Sequence[str], exit_codes: Sequence[int] = (0,)) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
-    """Run tar, and yield its standard input and output. Raises OSError with its messages if it fails."""
-    with tempfile.TemporaryFile() as messages:
-        process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=messages, env=archives.environment()
-        )
-        assert process.stdin is not None
-        assert process.stdout is not None
-        try:
-            yield process.stdin, process.stdout
-        except BaseException:
-            process.kill()
-            raise
-        finally:
-            with suppress(BrokenPipeError):
-                process.stdin.close()
-            process.stdout.close()
-            process.wait()
-        messages.seek(0)
-        text = " ".join(messages.read(ERROR_TAIL).decode(errors="replace").split())
-        if process.returncode and ("Wrote only" in text or "No space left" in text):
-            raise OSError(f"the data does not fit: enlarge the claim, or free space on the node's disk ({text})")
-        # For an extended attribute that it cannot set, tar only prints a warning.
-        if process.returncode not in exit_codes or "Cannot set" in text:
-            raise OSError(text or f"tar exited with {process.returncode}")

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -21,7 +21,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, freezer, freezing, inventory, provisioned, staging
+from node.volumes import diskimage, freezer, freezing, inventory, provisioned, replaced, staging
 from node.volumes.transfer import export
 from node.volumes.transfer.streams import VolumeStreams
 from steersman.types import Node, Pod
@@ -59,7 +59,9 @@ class Peer:
 class Host:
     def __init__(self, directory: Path) -> None:
         self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
-        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere", AsyncMock())
+        self.streams = VolumeStreams(
+            self.assignments, self.notes, "nowhere", Mock(make_room=AsyncMock(), keep_free=lambda _: 0)
+        )
 
     def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
         name = f"pvc-{number:08d}-0000-0000-0000-000000000000"
@@ -95,7 +97,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
     for place in mounts.mounts_below(tmp_path):
         freezer.thaw(Path(place))
         mounts.unmount(place)
-    for image in tmp_path.rglob("*.img"):
+    for image in tmp_path.glob("*/*.img"):
         diskimage.detach(image)
 
 
@@ -228,7 +230,9 @@ def test_the_volumes_of_a_pod_are_copied_at_the_same_moment(host: Host, watched:
         try:
             wait_until(table.exists)
             volumes = [PersistentVolume.from_dict(document) for document in documents]
-            with export.captured(volumes, {volume.name: [group] for volume in volumes}, host.notes, 0) as sources:
+            with export.captured(
+                volumes, {volume.name: [group] for volume in volumes}, host.notes, 0, lambda _: 0
+            ) as sources:
                 logged, stored = ((path / "rows").stat().st_size for path in sources.paths)
             assert logged - stored in (0, 1)
             wait_until(lambda: table.stat().st_size > stored + 1)
@@ -278,3 +282,28 @@ def test_a_copy_fails_if_it_exceeds_the_limit_or_its_freezer_is_killed(host: Hos
     with pytest.raises(OSError, match="was killed"), freezing.frozen([place], host.notes):
         os.kill(freezer_of_this_process(), signal.SIGKILL)
     accepts_writes(place)
+
+
+@pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
+async def test_paths_beyond_the_kernels_limit_survive(host: Host, watched: bool) -> None:
+    source, target = host.document(1, watched=watched), host.document(2)
+    nest = "mkdir up; echo $i >up/$(printf f%0250d); truncate -s 1M up/holes; mv deep up/$(printf %0199d); mv up deep"
+    shell(host.mount(source), f"mkdir deep; (cd deep; {FILL}); ln deep/hardlink z; for i in $(seq 45); do {nest}; done")
+    assert await host.restore(target, await host.export(source)) == ""
+    files = r"""find . -printf '%p %y %m %U %n %l\n' -type f -printf '%s %T@\n' -size -9 -execdir cat {} + | sort | cat -v"""
+    before, after = (shell(host.mount(document), f"PATH=/usr/bin:/bin; {files}") for document in (source, target))
+    assert after.replace("0" * 199, "") == before.replace("0" * 199, "")
+
+
+@pytest.mark.parametrize("watched", [False, True], ids=["image", "directory"])
+async def test_replaced_data_is_kept_and_reported_until_it_is_in_the_trash(host: Host, watched: bool) -> None:
+    document = host.document(1, watched=watched)
+    rows = host.mount(document) / "rows"
+    archive = await host.export(document)
+    rows.write_text("newer")
+    for _ in range(2):  # the second import replaces only an unused copy
+        assert await host.restore(document, archive, Start.IMPORT_OVERWRITE) == ""
+    (report,) = replaced.unreported(host.notes, ())
+    kept = host.document(2, local={"path": str(host.parent / f"pvc-{report.uid}")})
+    assert (host.mount(kept) / "rows").read_text() == "newer"
+    assert replaced.unreported(host.notes, [f"pvc-{report.uid}"]) == replaced.unreported(host.notes, ()) == []

@@ -87,13 +87,15 @@ class Host:
         place = provisioned.prepare(volume, self.notes)
         return place if provisioned.is_block(volume) else place / "rows"
 
-    def deleted(self, name: str, layout: str = "directory") -> TrashedVolume:
-        """A volume with 10 MiB of data. The order of the names is the order of deletion."""
+    def deleted(self, name: str, layout: str = "directory", namespace: str = "", mebibytes: int = 10) -> TrashedVolume:
+        """A volume with data. The order of the names is the order of deletion."""
         volume = self.volume(name, layout)
-        self.file_in(volume).write_bytes(b"x" * 10 * MIB)
+        self.file_in(volume).write_bytes(b"x" * mebibytes * MIB)
         volume.metadata.annotations[local.LAYOUT] = health.observe(volume, self.notes).layout
         metadata = {"name": name, "uid": name, "creationTimestamp": name, "finalizers": [local.FINALIZER]}
-        return TrashedVolume.from_dict({"metadata": metadata, "spec": {"volumeUID": name, "volume": volume.to_dict()}})
+        return TrashedVolume.from_dict(
+            {"metadata": metadata, "spec": {"volumeUID": name, "namespace": namespace, "volume": volume.to_dict()}}
+        )
 
     def leave_free(self, mebibytes: int) -> None:
         (self.parent / "other").write_bytes(b"x" * (free(self.parent) - mebibytes * MIB))
@@ -175,10 +177,11 @@ async def test_evictions_wait_until_the_trash_is_empty(host: Host) -> None:
     assert host.names() == []
 
 
-async def test_a_shortage_of_inodes_spares_disk_images(host: Host) -> None:
+async def test_a_shortage_of_inodes_spares_disk_images(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("node.volumes.trashshares.GUARANTEED", 0)
     host.trashed |= {"pvc-1": host.deleted("pvc-1", "block"), "pvc-2": host.deleted("pvc-2")}
     host.least_inodes = 1 << 40
-    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=True), "evictions may begin")
+    await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, True, 1 << 40), "evictions may begin")
     assert host.names() == ["pvc-1.img"]
 
 
@@ -204,7 +207,7 @@ async def test_a_restore_or_move_gets_space_unless_it_would_fail_anyway(
     source = transfers.document(1, watched=True)
     (transfers.mount(source) / "rows").write_text("kept")
     archive = await transfers.export(source)
-    transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash.make_room)
+    transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash)
     host.trashed |= {name: host.deleted(name) for name in ("pvc-1", "pvc-2")}
     target = host.volume(source["metadata"]["name"], "image", size)
     if has_data:
@@ -264,3 +267,26 @@ async def test_a_low_disk_spares_a_volume_whose_own_disk_is_not_mounted(host: Ho
     mounts.mount_tmpfs(host.parent, "size=1m")
     await until(lambda: not host.trash.can_free(host.parent.stat().st_dev, inodes=False), "evictions may begin")
     assert (list(host.trashed), host.reasons()) == (["pvc-1"], [])
+
+
+async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: Host) -> None:
+    host.trashed |= {"pvc-1": host.deleted("pvc-1", namespace="modest", mebibytes=2)}
+    host.trashed |= {"pvc-2": host.deleted("pvc-2", namespace="greedy", mebibytes=6)}
+    host.leave_free(12)
+    device = host.parent.stat().st_dev
+    await until(lambda: not host.trash.can_free(device, False, 3 * MIB), "the writer may be evicted")
+    assert host.names() == ["pvc-1"]
+    assert host.trash.can_free(device, False, MIB), "no pod is evicted because of the trash"
+    (host.parent / "more").write_bytes(b"x" * 10 * MIB)
+    await until(lambda: not host.names(), "running pods get the space")
+
+
+async def test_a_backup_makes_no_copy_that_would_cost_the_trash(host: Host, tmp_path: Path) -> None:
+    transfers = test_transfer.Host(tmp_path)
+    transfers.parent, transfers.notes = host.parent, host.notes
+    transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash)
+    source = transfers.document(1, watched=True)
+    (transfers.mount(source) / "rows").write_bytes(b"x" * 10 * MIB)
+    host.leave_free(30)
+    ready, *_ = await transfers.call(test_transfer.Start.EXPORT, source)
+    assert "can spare" in ready.volumes_ready.live_reason

@@ -10,14 +10,16 @@ from unittest.mock import Mock
 
 import pytest
 
+from control.controllers.storage import trash as controller
 from steersman import ApiError
 from steersman_cli.backup.catalog import Manifest
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.restore import Restorer
 from steersman_cli.volumes import listing, recovery, trash
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
-from steersman_common.localvolumes import LAYOUT
-from steersman_common.trash import ERASING, PERIOD, TRASHED, TrashedVolume
+from steersman_common.localvolumes import ADOPTED
+from steersman_common.trash import AGE, ERASING, PERIOD, TRASHED, TrashedVolume
+from steersman_common.volumedata import data_id, volume_state
 from tests.sim.controllers.test_volumes import CLAIM, claim, nodes, pod, storage_class
 
 SHARED = {"parameters": {"shared": "true", "path": "/shared"}}
@@ -93,7 +95,7 @@ async def test_a_deleted_volume_comes_back_only_for_a_claim_that_names_it(world:
 
     after = await world.client.get(VOLUMES, name)
     assert after["spec"] | {"claimRef": None} == before["spec"] | {"claimRef": None}
-    assert after["metadata"]["annotations"][LAYOUT], "it must not start empty, though its node never reported data"
+    assert (data_id(after), volume_state(after)) == (data_id(before), volume_state(before))
     assert await states(world) == []
 
 
@@ -242,3 +244,23 @@ async def test_of_a_restore_and_an_erasure_exactly_one_wins(simulation: Any) -> 
             (result,) = await world.client.batch([erasure])
             outcomes.add((result.error is None, *await phases(world), *await states(world)))
     assert outcomes == {(True, "Pending", ERASING), (False, "Bound")}
+
+
+@pytest.mark.parametrize("days", [-3000, 3000])
+async def test_a_leader_with_a_wrong_clock_keeps_a_volume_for_its_period(world: Any, days: int) -> None:
+    await bound_volume(world)
+    await delete(world)
+    (trashed,) = await world.client.list(TrashedVolume)
+    now = world.clock.now() + dt.timedelta(days=days)
+    (saving,) = controller.reconcile(controller.View(trashed, node="n1", age_s=71 * 3600), now).intents
+    assert saving.patch == {"metadata": {"annotations": {AGE: str(71 * 3600)}}}
+    (expiry,) = controller.reconcile(controller.View(trashed, node="n1", age_s=72 * 3600), now).intents
+    assert isinstance(expiry, controller.Delete)
+
+
+async def test_trashed_data_cannot_be_adopted_as_an_orphan(world: Any) -> None:
+    name = await bound_volume(world)
+    document = await world.client.get(VOLUMES, name)
+    await delete(world)
+    with pytest.raises(ApiError, match="not orphaned, but in the trash"):
+        await world.client.create(document | {"metadata": {"name": name, "annotations": {ADOPTED: name}}})

@@ -245,7 +245,7 @@ async def test_an_outdated_or_foreign_report_is_dropped(world: Any) -> None:
     (volume,) = (await world.client.list(VolumeDocument)).items
     feeds = Mock(needed=lambda _kind, _name, node: node == "n1")
     feeds.volumes.get.return_value = volume
-    reports, revision = LocalVolumeReports(world.client, feeds), volume.metadata.revision
+    reports, revision = LocalVolumeReports(world.client, feeds, world.clock), volume.metadata.revision
     writing = asyncio.create_task(reports.run())
     for node, seen, status in (("n2", revision, "Bound"), ("n1", revision - 1, "Bound"), ("n1", revision, "Missing")):
         reports.submit(

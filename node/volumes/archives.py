@@ -1,0 +1,66 @@
+"""Packs and unpacks volumes with tar. `steersman_common.volumearchives` defines the format."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import IO, Final
+
+from node.volumes.longpaths import LongPaths
+from steersman_common import volumearchives as archives
+
+CHUNK: Final = 256 << 10  # bytes
+ERROR_TAIL: Final = 1000  # how much of tar's error output is reported
+
+
+@contextmanager
+def packing(source: Path, *, block: bool = False, in_use: bool = False) -> Iterator[Iterator[bytes]]:
+    """Yield the chunks of a volume's archive. Raises OSError at the end if the archive is incomplete."""
+    exit_codes = (0, archives.FILES_CHANGED) if in_use else (0,)
+    with _tar(archives.create_command(source, block=block), exit_codes) as (_, output):
+        yield iter(lambda: output.read(CHUNK), b"")
+
+
+@contextmanager
+def unpacking(directory: Path, *, block: bool = False) -> Iterator[Callable[[bytes], None]]:
+    """Yield a function that takes the chunks of an archive, and unpacks them into an empty directory. Raises OSError."""
+    with _tar(archives.extract_command(directory, block=block)) as (tar_input, _):
+
+        def write(data: bytes) -> None:
+            with suppress(BrokenPipeError):  # tar has reached the archive's end, or failed with an exit code
+                tar_input.write(data)
+
+        paths = LongPaths(directory, write)
+        yield paths.write
+    paths.finish()
+
+
+@contextmanager
+def _tar(command: Sequence[str], exit_codes: Sequence[int] = (0,)) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+    """Run tar, and yield its standard input and output. Raises OSError with its messages if it fails."""
+    with tempfile.TemporaryFile() as messages:
+        process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=messages, env=archives.environment()
+        )
+        assert process.stdin is not None
+        assert process.stdout is not None
+        try:
+            yield process.stdin, process.stdout
+        except BaseException:
+            process.kill()
+            raise
+        finally:
+            with suppress(BrokenPipeError):
+                process.stdin.close()
+            process.stdout.close()
+            process.wait()
+        messages.seek(0)
+        text = " ".join(messages.read(ERROR_TAIL).decode(errors="replace").split())
+        if process.returncode and ("Wrote only" in text or "No space left" in text):
+            raise OSError(f"the data does not fit: enlarge the claim, or free space on the node's disk ({text})")
+        # For an extended attribute that it cannot set, tar only prints a warning.
+        if process.returncode not in exit_codes or "Cannot set" in text:
+            raise OSError(text or f"tar exited with {process.returncode}")

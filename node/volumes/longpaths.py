@@ -1,0 +1,113 @@
+"""Lets tar unpack paths that are longer than the kernel's limit of 4,096 bytes.
+
+A program can create such a path one directory at a time, and tar archives it, but cannot extract it. So the entry at
+which a path becomes too long is unpacked in a holding directory, with everything below it, and then renamed into place.
+"""
+
+from __future__ import annotations
+
+import os
+import tarfile
+from collections.abc import Callable, Generator
+from pathlib import Path
+from typing import Final
+
+from steersman.clock import SystemEntropy
+
+BLOCK: Final = tarfile.BLOCKSIZE
+MAX_PATH_BYTES: Final = 3000  # leaves room for the volume's own path and one more name
+MAX_HEADER_BYTES: Final = 16 << 20  # a header is held in memory
+_PIECE: Final = 256 << 10
+
+
+class LongPaths:
+    """Shortens the paths of a pax archive on its way to `output`. Its methods raise OSError."""
+
+    def __init__(self, directory: Path, output: Callable[[bytes], object]) -> None:
+        self._directory = directory.resolve()
+        self._output = output
+        self._holding = f".long-paths-{SystemEntropy().token(12)}".encode()
+        self._held: dict[bytes, bytes] = {}  # by an entry's final path: where tar unpacks it
+        self._buffer = bytearray()
+        self._parser = self._parse()
+        self._needed = next(self._parser)
+
+    def write(self, data: bytes) -> None:
+        self._buffer += data
+        while len(self._buffer) >= self._needed:
+            piece = bytes(self._buffer[: self._needed])
+            del self._buffer[: self._needed]
+            try:
+                self._needed = self._parser.send(piece)
+            except ValueError as error:
+                raise OSError(f"the archive is damaged: {error}") from None
+
+    def _parse(self) -> Generator[int, bytes, None]:
+        """Copy the archive entry by entry. Each `yield` asks for a number of bytes."""
+        while True:
+            header, records = (yield BLOCK), {}
+            if header[156:157] == tarfile.XHDTYPE:
+                if (size := _size(header)) > MAX_HEADER_BYTES:
+                    raise ValueError(f"a header has {size} bytes")
+                extension = yield size + -size % BLOCK
+                records, original, header = _decode(extension[:size]), header + extension, (yield BLOCK)
+                keys = (b"path", b"GNU.sparse.name", *([b"linkpath"] if header[156:157] == tarfile.LNKTYPE else []))
+                short = {
+                    key: self._shorten(records[key]) for key in keys if len(records.get(key, b"")) > MAX_PATH_BYTES
+                }
+                self._output(_encode(records | short) if short else original)
+            self._output(header)
+            size = int(records.get(b"size") or _size(header))
+            for remaining in range(size + -size % BLOCK, 0, -_PIECE):
+                self._output((yield min(remaining, _PIECE)))
+
+    def _shorten(self, path: bytes) -> bytes:
+        short, *names = path.rstrip(b"/").split(b"/")
+        for name in names:
+            short += b"/" + name
+            if len(short) > MAX_PATH_BYTES:
+                short = self._held.setdefault(short, b"./%s/%d" % (self._holding, len(self._held)))
+        return short
+
+    def finish(self) -> None:
+        """Move the held entries into place, deepest first. Call this when tar has ended."""
+        if self._buffer:
+            raise OSError("the archive is truncated")
+        if not self._held:
+            return
+        root = self._directory.stat()
+        for final, held in reversed(self._held.items()):
+            source, target = self._directory / os.fsdecode(held), self._directory / os.fsdecode(final)
+            if not os.path.lexists(source):
+                continue  # tar ignores the `path` of a sparse file
+            if not target.parent.resolve().is_relative_to(self._directory):
+                raise OSError("the archive has a path that leads out of the volume")
+            parent = target.parent.stat()
+            source.rename(target)
+            os.utime(target.parent, ns=(parent.st_atime_ns, parent.st_mtime_ns))
+        if (holding := self._directory / os.fsdecode(self._holding)).exists():
+            holding.rmdir()
+        os.utime(self._directory, ns=(root.st_atime_ns, root.st_mtime_ns))
+
+
+def _size(header: bytes) -> int:
+    return int.from_bytes(header[125:136]) if header[124] == 0x80 else int(header[124:136].strip(b"\0 ") or b"0", 8)
+
+
+def _decode(extension: bytes) -> dict[bytes, bytes]:
+    """Parse pax records. Each is a line "LENGTH KEY=VALUE", and LENGTH counts the whole line."""
+    records, start = {}, 0
+    while start < len(extension):
+        space = extension.index(b" ", start)
+        if (end := start + int(extension[start:space])) <= space:
+            raise ValueError("a header has an invalid length")
+        key, _, value = extension[space + 1 : end - 1].partition(b"=")
+        records[key], start = value, end
+    return records
+
+
+def _encode(records: dict[bytes, bytes]) -> bytes:
+    extension = b"".join(b"%09d %s=%s\n" % (12 + len(key) + len(value), key, value) for key, value in records.items())
+    header = tarfile.TarInfo("PaxHeader")
+    header.type, header.size = tarfile.XHDTYPE, len(extension)
+    return header.tobuf(tarfile.USTAR_FORMAT) + extension + bytes(-len(extension) % BLOCK)

@@ -1,0 +1,51 @@
+"""Keeps the data that a restore replaces, until the control plane has put it into the trash.
+
+The data is renamed to a new volume name. A note, written first, makes the agent report it even after a restart. If the
+control plane never answers, the data is listed as orphaned. All functions block, and raise OSError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import provisioned, staging
+from steersman._files import write_atomically
+from steersman.clock import SystemEntropy
+from steersman.v1 import node_pb2
+from steersman_common.volumedata import data_id
+
+NOTE_PREFIX: Final = ".replaced-"
+
+
+def new_place(volume: PersistentVolume, notes: Path) -> Path:
+    """Return the path to which the caller renames a volume's data. The caller holds the volume's lock."""
+    uid, old = SystemEntropy().uid(), provisioned.path_of(volume)
+    path = old.with_name(f"pvc-{uid}")
+    description = {"volumeMode": volume.spec.get("volumeMode", "Filesystem"), **provisioned.read_description(old)}
+    write_atomically(provisioned.description_of(path), msgspec.json.encode(description | {"uid": uid}))
+    write_atomically(notes / f"{NOTE_PREFIX}{uid}", msgspec.json.encode(volume.to_dict()), durable=True)
+    return path
+
+
+def unreported(notes: Path, known_names: Container[str]) -> list[node_pb2.ReplacedData]:
+    """Return the replaced data that the control plane does not know yet, and delete the other notes."""
+    reports = []
+    for note in notes.glob(f"{NOTE_PREFIX}*"):
+        uid, volume = note.name.removeprefix(NOTE_PREFIX), PersistentVolume.decode(note.read_bytes())
+        path = provisioned.path_of(volume).with_name(f"pvc-{uid}")
+        with provisioned.volume_lock(volume):
+            if path.name in known_names or not (path.exists() or staging.image_at(path).exists()):
+                note.unlink()
+            else:
+                claim_uid = (volume.spec.get("claimRef") or {}).get("uid", "")
+                reports.append(
+                    node_pb2.ReplacedData(
+                        volume=volume.name, uid=uid, data_id=data_id(volume.to_dict()), claim_uid=claim_uid
+                    )
+                )
+    return reports

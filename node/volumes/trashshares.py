@@ -1,0 +1,62 @@
+"""Decides whose trash a disk that runs low gives up first, so that one namespace cannot empty the trash of the others.
+
+The namespaces with trash on a disk get equal shares of `GUARANTEED` of it. A volume within its namespace's share is
+erased only if the disk is nearly full. For evictions its space counts as free, so pods never suffer for it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+GUARANTEED: Final = 0.1  # of a disk; less than the default eviction threshold, so the writer is evicted first
+
+
+class Entry(NamedTuple):
+    """A trashed volume, with the bytes or inodes that erasing it would free."""
+
+    uid: str
+    namespace: str
+    size: int
+
+
+def guaranteed(entries: Sequence[Entry], capacity: int) -> set[Entry]:
+    """Return each namespace's newest volumes that fit into its share. `entries` are oldest first."""
+    share = GUARANTEED * capacity / max(1, len({entry.namespace for entry in entries}))
+    used, kept = Counter[str](), set()
+    for entry in reversed(entries):
+        if used[entry.namespace] + entry.size <= share:
+            used[entry.namespace] += entry.size
+            kept.add(entry)
+    return kept
+
+
+def choose(entries: Sequence[Entry], missing: float, last: set[Entry]) -> list[Entry]:
+    """Choose volumes that free `missing`: always the oldest of the namespace with the most trash.
+
+    The volumes in `last` are chosen only when no others are left.
+    """
+    remaining, used, chosen = [entry for entry in entries if entry.size > 0], Counter[str](), []
+    for entry in remaining:
+        used[entry.namespace] += entry.size
+    while missing > 0 and remaining:
+        entry = max(remaining, key=lambda entry: (entry not in last, used[entry.namespace]))
+        remaining.remove(entry)
+        used[entry.namespace] -= entry.size
+        missing -= entry.size
+        chosen.append(entry)
+    return chosen
+
+
+def for_shortage(entries: Sequence[Entry], kept: set[Entry], free: int, threshold: int, margin: float) -> list[Entry]:
+    """Choose the volumes to erase so that the disk stays `margin` above its eviction threshold."""
+    spare = sum(entry.size for entry in entries if entry not in kept)
+    return choose(entries, max(min(threshold + margin - free, spare), margin - free), kept)
+
+
+def for_reservation(entries: Sequence[Entry], kept: set[Entry], namespace: str, missing: int) -> list[Entry]:
+    """Choose the volumes to erase for a namespace's new volume; none if that volume would not fit anyway."""
+    allowed = [entry for entry in entries if entry not in kept or entry.namespace == namespace]
+    others = {entry for entry in allowed if entry.namespace != namespace}
+    return choose(allowed, missing, others) if missing <= sum(entry.size for entry in allowed) else []
