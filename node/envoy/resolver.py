@@ -20,15 +20,27 @@ PARALLEL_LOOKUPS: Final = 4  # for each namespace, so that one namespace's slow 
 
 
 def look_up(host: str) -> tuple[str, ...] | None:
-    """Return a name's IPv4 addresses, or else its IPv6 addresses. Return None if DNS is temporarily unavailable."""
+    """Return a name's addresses of one family, or None if DNS is temporarily unavailable.
+
+    IPv4 is preferred, unless this host has routes only to the IPv6 addresses.
+    """
     try:
         answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except socket.gaierror as error:
         return None if error.errno == socket.EAI_AGAIN else ()
     except UnicodeError:
         return ()
-    preferred = [answer for answer in answers if answer[0] == socket.AF_INET] or answers
-    return tuple(sorted({str(answer[4][0]) for answer in preferred}))
+    addresses = {(family, str(address[0])) for family, _, _, _, address in answers}
+    families = {family for family, address in addresses if _has_route(family, address)} or dict(addresses)
+    preferred = socket.AF_INET if socket.AF_INET in families else socket.AF_INET6
+    return tuple(sorted(address for family, address in addresses if family == preferred))
+
+
+def _has_route(family: int, address: str) -> bool:
+    with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.connect((address, 9))  # sends nothing
+        return True
+    return False
 
 
 class Resolver:
