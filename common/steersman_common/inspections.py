@@ -109,6 +109,7 @@ class Socket(Struct, frozen=True):
     Attributes:
         container: the container of the pod that owns it.
         foreign: the socket is known to belong to a process outside the pod, which `program` may name.
+        is_cluster: that process is one of Steersman's own servers.
     """
 
     protocol: str
@@ -117,6 +118,7 @@ class Socket(Struct, frozen=True):
     container: str = ""
     foreign: bool = False
     program: str = ""
+    is_cluster: bool = False
 
 
 class Sockets(Struct, frozen=True):

@@ -6,14 +6,17 @@ import errno
 import socket
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Final
 
-from node.checks import ports
+from node.checks import ports, processes
 from node.checks.system import read_text
+from steersman_common import ingressproxy
 from steersman_common.inspections import CONNECT_TIMEOUT_S, ListSockets, Outcome, Socket
 
 MAX_SOCKETS: Final = 64  # limits only the sockets on ports that were not asked about
 ALL_PORTS: Final = range(65536)
+SERVERS: Final = ("steer-control", "steer-node", "steer-dns")
 OUTCOMES: Final = {
     errno.ECONNREFUSED: Outcome.REFUSED,
     errno.ECONNRESET: Outcome.CONNECTED,  # accepted, and closed at once
@@ -70,4 +73,12 @@ def _with_owner(listener: ports.Listener, containers: Mapping[str, str], *, name
     container = next((name for container_id, name in containers.items() if container_id in cgroups), "")
     foreign = bool(cgroups) and not container
     program = ports.describe(listener) if foreign and name_programs else ""
-    return Socket(listener.protocol.upper(), str(listener.address), listener.port, container, foreign, program)
+    is_cluster = foreign and _is_cluster(listener)
+    return Socket(
+        listener.protocol.upper(), str(listener.address), listener.port, container, foreign, program, is_cluster
+    )
+
+
+def _is_cluster(listener: ports.Listener) -> bool:
+    arguments = processes.arguments(Path(f"/proc/{listener.pid}"))
+    return listener.uid == ingressproxy.USER or any(Path(word).name in SERVERS for word in arguments)

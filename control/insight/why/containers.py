@@ -297,6 +297,8 @@ class _Container:
         message = ended.message if ended.message is not UNSET else ""
         template = "steer logs {} -c {} --previous" if log.previous else "steer logs {} -c {}"
         read_log = advise("check its logs", template, log.pod, log.container, namespace=self.pod.namespace)
+        if conflict := listeners.dns_port_conflict(self.view, self.pod, self.container, lines or ()):
+            return replace(explanation, cause=f"{symptom}, and {conflict.text}", remedy=conflict.remedy)
         if line := clues.error_line([*(lines or ()), *message.splitlines()]):
             symptom += f" after logging {clues.quoted(line)}"
             if clue := clues.explain(clues.Failure(self.view, self.pod, self.container, self.workload, line)):

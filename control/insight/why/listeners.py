@@ -20,6 +20,7 @@ from steersman_common.ipfamilies import IPV6, family_of
 
 MAX_PODS: Final = 10  # the most pods that are checked per Service or workload
 MAX_PORTS: Final = 8  # the most ports that are checked per Service or pod
+DNS_PORT: Final = 53
 PROTOCOLS: Final = ("TCP", "UDP")  # nodes list the sockets of these protocols only
 
 
@@ -194,9 +195,33 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
                 f"its port {socket.port} is in use by container {socket.container} of the same pod",
                 "the containers of a pod share one network, so give one of them another port",
             )
+        if socket.is_cluster and socket.port == DNS_PORT:
+            continue  # see `dns_port_conflict`
+        if socket.is_cluster and pod.spec.host_network:
+            return Fault(
+                f"its port {socket.port} is in use on node {pod.spec.node_name} by a server of the cluster",
+                "choose another port, or remove hostNetwork",
+            )
         if socket.foreign and pod.spec.host_network:
             return Fault(
                 f"its port {socket.port} is in use on node {pod.spec.node_name} by {socket.program or 'another program'}",
                 "stop that program, choose another port, or remove hostNetwork",
+            )
+    return None
+
+
+def dns_port_conflict(view: View, pod: Pod, container: Container, log: Sequence[str]) -> Fault | None:
+    """Find a conflict with the cluster's DNS server. That has only one address, so the log must show a failed bind."""
+    is_declared = any(port.container_port == DNS_PORT for port in container.ports)
+    errors = (line for line in log if "in use" in line)
+    if not pod.spec.host_network or not any(is_declared or "port 53:" in line or ":53: " in line for line in errors):
+        return None
+    (reply,) = view.nodes.sockets([pod], lambda _pod: [DNS_PORT], owners=True)
+    for socket in reply.listening if isinstance(reply, Sockets) else ():
+        if socket.is_cluster:
+            return Fault(
+                f"its port {DNS_PORT} is in use on node {pod.spec.node_name} by the cluster's DNS server, at {socket.address}",
+                f"let the container listen only on the node's address {pod.status.host_ip}, or replace hostNetwork "
+                f"with hostPort: {DNS_PORT}",
             )
     return None

@@ -127,6 +127,26 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
     assert world.agents.asked == [ListSockets("default", "web", (80,), owners=True, name_programs=False)]
 
 
+@pytest.mark.parametrize(
+    ("ports", "line", "is_blamed"),
+    [
+        ([{"containerPort": 53}], "bind: Address already in use", True),
+        ([], "dnsmasq: failed to create listening socket for port 53: Address in use", True),
+        ([], "listen udp 0.0.0.0:53: bind: address already in use", True),
+        ([], "12:53:01 listen tcp :80: bind: address already in use", False),
+        ([{"containerPort": 53}], "error: bad configuration", False),
+    ],
+)
+def test_the_clusters_dns_server_is_named_only_for_a_failed_bind_and_is_never_to_be_stopped(ports, line, is_blamed):
+    world = World()
+    world.put(pod("web", crashed(1), hostNetwork=True, container={"ports": ports}))
+    world.logs["web"] = [line]
+    world.agents.replies[ListSockets] = Sockets((Socket("TCP", "10.96.0.10", 53, foreign=True, is_cluster=True),))
+    answer = world.why("Pod", "web")
+    assert ("the cluster's DNS server" in answer.cause, "hostPort" in answer.remedy) == (is_blamed, is_blamed)
+    assert "stop" not in answer.remedy
+
+
 def test_a_node_reports_a_missing_kernel_feature_until_its_checks_pass() -> None:
     world = World()
     world.put(node())
