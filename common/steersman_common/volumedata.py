@@ -74,6 +74,11 @@ def claim_state(claim: Document, volume: Document | None) -> State:
     return State.FILLING if claim["spec"].get("volumeName") or claim["spec"].get("dataSource") else State.EMPTY
 
 
+def awaited_backup(claim: Document) -> str:
+    """Return the ID of the backup whose data a claim is still waiting for, or ""."""
+    return _annotations(claim).get(RESTORING, "") if claim_state(claim, None) == State.FILLING else ""
+
+
 def problem(claim: Document | None, volume: Document | None, expected_id: str) -> str:
     """Return why a claim does not have the data with this ID, or "". A command checks this before it reports success."""
     if claim is None or claim["metadata"].get("deletionTimestamp"):

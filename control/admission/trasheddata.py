@@ -17,7 +17,7 @@ def validate(request: Request, view: View) -> ApiError | None:
     if request.operation != CREATE or ADOPTED not in annotations:
         return None
     path = ((request.subject.get("spec") or {}).get("local") or {}).get("path")
-    for trashed in map(TrashedVolume.from_dict, view.objects(TrashedVolume.KIND, "")):
+    for trashed in (TrashedVolume.from_dict(dict(item)) for item in view.objects(TrashedVolume.KIND, "")):
         # Under another name, another node's outdated copy may be adopted.
         is_same = trashed.name == request.name or trashed.spec.node == annotations.get(SELECTED_NODE)
         if trashed.path == path and is_same and trashed.state != RESTORING:

@@ -1,4 +1,4 @@
-"""Defines the format of backups, and lists, verifies and prunes them.
+"""Defines the format of backups, and lists and verifies them.
 
 A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one tar archive:
 
@@ -10,11 +10,13 @@ A backup is a set of restic snapshots with the tag `backup=ID`. Each holds one t
 interrupted has no `cluster.tar`, so it is never listed or restored. A backup is damaged if its snapshots hold fewer
 bytes than its tag `size` says: an archive was deleted with restic, or an earlier version was killed while it stored
 `cluster.tar`.
+
+Backups are sorted by their tag `order`: the time in seconds, but always more than that of the backups before. So a backup
+with a wrong date neither stays the latest, nor is pruned as the oldest.
 """
 
 from __future__ import annotations
 
-import datetime as dt
 import hashlib
 import io
 import tarfile
@@ -30,8 +32,8 @@ from typing import Any, Final
 
 import msgspec
 
-from steersman.clock import rfc3339
-from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic, Upload
+from steersman.clock import parse_time
+from steersman_cli.backup.restic import BackupError, Restic, Upload
 from steersman_cli.volumes.transfer import CHUNK, Progress
 from steersman_common import snapshots
 
@@ -42,13 +44,11 @@ TAG: Final = "steersman"
 CLUSTER_FILE: Final = "cluster.tar"
 MANIFEST, STATE, OBJECTS, PKI = "backup.json", "state.snapshot", "objects.json", "pki"
 COMPLETE, PARTIAL, DAMAGED = "Complete", "Partial", "Damaged"
+LACKS_ONLY_VOLUMES: Final = "lacks=volumes"  # tag of a partial backup that has all objects and images
 LATEST: Final = "latest"
 # The subject under which `verify` reports damage that may not affect the verified backup.
 REPOSITORY: Final = "the repository"
 ID_TIME: Final = "%Y%m%d-%H%M%S"  # an ID begins with the time in UTC
-ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
-MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
-FORGET_BATCH: Final = 400  # maximum number of snapshots in one `restic forget` command
 
 
 class DamagedError(BackupError):
@@ -145,6 +145,11 @@ class Backup:
     def objects(self) -> list[Document]:
         return msgspec.json.decode(self.files[OBJECTS])
 
+    def document_of(self, saved: SavedVolume) -> Document:
+        """The PersistentVolume whose data was saved."""
+        wanted = ("v1", "PersistentVolume", saved.name)
+        return next(d for d in self.objects if (d["apiVersion"], d["kind"], d["metadata"]["name"]) == wanted)
+
     def read(self, part: Part) -> Generator[bytes, None, None]:
         """Yield an archive's bytes. Raises BackupError at the end if their checksum does not match."""
         digest = hashlib.sha256()
@@ -157,14 +162,14 @@ class Backup:
 
     def older(self, file: str) -> Iterator[Backup]:
         """The same cluster's older backups that have this archive, newest first. Raises BackupError."""
-        restic_snapshots, backups = _inventory(self.restic)
+        restic_snapshots, backups = inventory(self.restic)
         for summary in reversed(list(takewhile(lambda summary: summary.id != self.manifest.id, backups))):
             same_cluster = summary.cluster == self.manifest.cluster and summary.cluster_uid in (
                 "",
                 self.manifest.cluster_uid,
             )
-            if same_cluster and summary.status != DAMAGED and file in _archives(restic_snapshots, summary.id):
-                yield _open(self.restic, summary, restic_snapshots)
+            if same_cluster and summary.status != DAMAGED and file in archives_of(restic_snapshots, summary.id):
+                yield open_listed(self.restic, summary, restic_snapshots)
 
 
 class PartWriter(io.RawIOBase):
@@ -197,7 +202,14 @@ def writing(restic: Restic, manifest: Manifest, file: str, progress: Progress, *
         yield PartWriter(upload, file, progress)
 
 
-def finish(restic: Restic, manifest: Manifest, files: Mapping[str, bytes], progress: Progress) -> Part:
+def finish(
+    restic: Restic,
+    manifest: Manifest,
+    files: Mapping[str, bytes],
+    progress: Progress,
+    *,
+    lacks_only_volumes: bool = False,
+) -> Part:
     """Store `cluster.tar`, which makes the backup visible."""
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as tar:
@@ -206,27 +218,37 @@ def finish(restic: Restic, manifest: Manifest, files: Mapping[str, bytes], progr
             entry.size, entry.mode = len(content), 0o600
             tar.addfile(entry, io.BytesIO(content))
     size = sum(part.size for part in manifest.parts) + archive.tell()
-    tags = (f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}")
-    if manifest.parts and {part.file for part in manifest.parts} - set(_archives(restic.snapshots(TAG), manifest.id)):
+    tags = [f"time={manifest.time}", f"status={manifest.status}", f"volumes={len(manifest.volumes)}", f"size={size}"]
+    stored = replace(restic, scope="").snapshots(TAG)
+    earlier = (_order(s) + 1 for s in stored if s["hostname"] == manifest.cluster and "status" in tags_of(s))
+    tags += [f"order={max([int(parse_time(manifest.time).timestamp()), *earlier])}"]
+    tags += [LACKS_ONLY_VOLUMES] if lacks_only_volumes else []
+    if {part.file for part in manifest.parts} - set(archives_of(stored, manifest.id)):
         raise BackupError(f"backup {manifest.id} was pruned while it was being made: repeat the command")
     with writing(restic, manifest, CLUSTER_FILE, progress, *tags) as writer:
         writer.write(archive.getvalue())
     return writer.part
 
 
-def _tags(snapshot: Document) -> dict[str, str]:
+def tags_of(snapshot: Document) -> dict[str, str]:
     return dict(tag.split("=", 1) for tag in snapshot.get("tags") or () if "=" in tag)
 
 
-def _archives(restic_snapshots: Sequence[Document], backup_id: str) -> dict[str, str]:
+def _order(snapshot: Document) -> int:
+    tags = tags_of(snapshot)
+    return int(tags.get("order") or parse_time(tags["time"]).timestamp())
+
+
+def archives_of(restic_snapshots: Sequence[Document], backup_id: str) -> dict[str, str]:
     """The snapshot IDs of a backup's archives, by file name. The backup may have been made on Windows."""
-    backup_snapshots = (snapshot for snapshot in restic_snapshots if _tags(snapshot).get("backup") == backup_id)
+    backup_snapshots = (snapshot for snapshot in restic_snapshots if tags_of(snapshot).get("backup") == backup_id)
     return {PureWindowsPath(snapshot["paths"][0]).name: snapshot["id"] for snapshot in backup_snapshots}
 
 
 def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
     """The finished backups among restic's snapshots, oldest first."""
-    finished = [
+    finished = [(snapshot, tags) for snapshot in restic_snapshots if "status" in (tags := tags_of(snapshot))]
+    return [
         Summary(
             tags["backup"],
             snapshot["hostname"],
@@ -237,17 +259,15 @@ def summaries(restic_snapshots: Sequence[Document]) -> list[Summary]:
             snapshot["id"],
             tags.get("cluster-uid", ""),
         )
-        for snapshot in sorted(restic_snapshots, key=lambda snapshot: snapshot["time"])
-        if "status" in (tags := _tags(snapshot))
+        for snapshot, tags in sorted(finished, key=lambda pair: (_order(pair[0]), pair[0]["time"]))
     ]
-    return sorted(finished, key=lambda summary: summary.time)
 
 
-def _inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
+def inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
     """Restic's snapshots, and the backups among them."""
     restic_snapshots, sizes, stored = restic.snapshots(TAG), restic.sizes(TAG), Counter[str]()
     for snapshot in restic_snapshots:
-        stored[_tags(snapshot).get("backup", "")] += sizes.get(snapshot["id"], 0)
+        stored[tags_of(snapshot).get("backup", "")] += sizes.get(snapshot["id"], 0)
     return restic_snapshots, [
         backup if stored[backup.id] >= backup.size else msgspec.structs.replace(backup, status=DAMAGED)
         for backup in summaries(restic_snapshots)
@@ -256,7 +276,7 @@ def _inventory(restic: Restic) -> tuple[list[Document], list[Summary]]:
 
 def list_backups(restic: Restic) -> list[Summary]:
     """The backups in a repository, oldest first. Raises BackupError."""
-    return _inventory(restic)[1]
+    return inventory(restic)[1]
 
 
 def select(backups: Sequence[Summary], name: str) -> Summary:
@@ -279,23 +299,23 @@ def open_backup(restic: Restic, name: str, *, skip_damaged: bool = True) -> Back
     """Read the manifest and the small files of the backup with this ID, or of the latest. Raises BackupError."""
     if name != LATEST or not skip_damaged:
         restic_snapshots = restic.snapshots(TAG)
-        return _open(restic, select(summaries(restic_snapshots), name), restic_snapshots)
-    restic_snapshots, backups = _inventory(restic)
+        return open_listed(restic, select(summaries(restic_snapshots), name), restic_snapshots)
+    restic_snapshots, backups = inventory(restic)
     while select(backups, LATEST).status == DAMAGED and len(backups) > 1:
         restic.warn(f"backup {backups.pop().id} is damaged, so an older backup is used")
     latest = backups[-1]
     earlier = next((b for b in reversed(backups) if b.cluster_uid != latest.cluster_uid and b.status != DAMAGED), None)
-    if earlier and len({_inspected(restic, backup, restic_snapshots).cluster_uid for backup in (earlier, latest)}) > 1:
+    if earlier and len({inspected(restic, backup, restic_snapshots).cluster_uid for backup in (earlier, latest)}) > 1:
         message = (
             f"the repository also has backups of another cluster named {latest.cluster}, the newest being {earlier.id}"
         )
         if earlier.volumes and not latest.volumes:  # probably a lost cluster and its empty replacement
             raise BackupError(f"{message}. The latest backup, {latest.id}, has no volumes: give one of these IDs")
         restic.warn(message)
-    return replace(_open(restic, latest, restic_snapshots), is_default=True)
+    return replace(open_listed(restic, latest, restic_snapshots), is_default=True)
 
 
-def _inspected(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Summary:
+def inspected(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Summary:
     """Fill in the cluster UID of a backup that an earlier version made, or mark the backup as damaged.
 
     The backup has to be opened, because its tags have neither a UID nor an exact size.
@@ -304,7 +324,7 @@ def _inspected(restic: Restic, summary: Summary, restic_snapshots: Sequence[Docu
         return summary
     try:
         return msgspec.structs.replace(
-            summary, cluster_uid=cluster_uid(_open(restic, summary, restic_snapshots).objects)
+            summary, cluster_uid=cluster_uid(open_listed(restic, summary, restic_snapshots).objects)
         )
     except DamagedError:
         return msgspec.structs.replace(summary, status=DAMAGED)
@@ -316,7 +336,7 @@ def cluster_uid(objects: Sequence[Document]) -> str:
     return next((metadata["uid"] for metadata in namespaces if metadata["name"] == "kube-system"), "")
 
 
-def _open(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Backup:
+def open_listed(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]) -> Backup:
     with restic.download(summary.snapshot, CLUSTER_FILE) as stream:
         content = stream.read()
     try:
@@ -327,7 +347,7 @@ def _open(restic: Restic, summary: Summary, restic_snapshots: Sequence[Document]
         manifest = msgspec.json.decode(files.pop(MANIFEST), type=Manifest)
         if not content.endswith(bytes(2 * tarfile.BLOCKSIZE)):  # tarfile accepts an archive that ends between two files
             raise tarfile.ReadError("unexpected end of data")
-        return Backup(restic, manifest, files, snapshots=_archives(restic_snapshots, summary.id))
+        return Backup(restic, manifest, files, snapshots=archives_of(restic_snapshots, summary.id))
     except (tarfile.TarError, KeyError, msgspec.MsgspecError) as error:
         raise DamagedError(f"backup {summary.id} is damaged ({error!r}): restore another backup") from None
 
@@ -355,70 +375,3 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
             except snapshots.SnapshotFileError as error:
                 damaged.append(Omission(STATE, str(error)))
     return damaged
-
-
-def expired(
-    restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, now: dt.datetime
-) -> dict[str, list[str]]:
-    """Return the backups to delete, each with the IDs of its restic snapshots.
-
-    Each cluster keeps its newest `keep` complete backups, and all backups since the oldest of them. Failed backups and
-    backups dated in the future do not count towards `keep`, so they cannot displace good backups.
-    """
-    kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set()
-    for backup in reversed(backups):
-        cluster = (backup.cluster, backup.cluster_uid)
-        if kept[cluster] == keep:
-            expired_ids.add(backup.id)
-        elif backup.status == COMPLETE and backup.time <= rfc3339(now + MAX_CLOCK_SKEW):
-            kept[cluster] += 1
-            if kept[cluster] == keep:
-                oldest_kept[cluster] = oldest_kept[backup.cluster, ""] = backup.id  # "": for snapshots without a UID
-    listed, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
-    expired_ids |= {
-        b.id for b in backups if b.status == DAMAGED and b.id < oldest_kept.get((b.cluster, b.cluster_uid), "")
-    }
-    result: dict[str, list[str]] = {}
-    for snapshot in restic_snapshots:
-        tags = _tags(snapshot)
-        backup_id, cluster = tags.get("backup", ""), (snapshot["hostname"], tags.get("cluster-uid", ""))
-        # An unfinished backup is deleted once it is abandoned, or older than the oldest kept backup. IDs sort by time.
-        is_leftover = backup_id not in listed and "" < backup_id < max(abandoned, oldest_kept.get(cluster, ""))
-        if backup_id in expired_ids or is_leftover:
-            result.setdefault(backup_id, []).append(snapshot["id"])
-    return result
-
-
-def _check_before_deleting(restic: Restic) -> None:
-    """Raise BackupError if the repository is damaged, because then only the old backups may be restorable."""
-    try:
-        restic.run("check")
-    except (LockedError, NoSpaceError):
-        raise
-    except BackupError as error:
-        raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
-
-
-def prune(restic: Restic, keep: int, now: dt.datetime, *, dry_run: bool) -> list[str]:
-    """Delete the expired backups and free their space. Returns their IDs. Raises BackupError."""
-    restic_snapshots, backups = _inventory(restic)
-    backups = [_inspected(restic, backup, restic_snapshots) for backup in backups]
-    for backup in backups:
-        if backup.status == DAMAGED:
-            restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
-    doomed = expired(restic_snapshots, backups, keep, now)
-    if dry_run:
-        return sorted(doomed)
-    if doomed:
-        _check_before_deleting(restic)
-    # Manifests first: if this is interrupted, no listed backup lacks its archives.
-    manifests = [backup.snapshot for backup in backups if backup.id in doomed]
-    archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
-    for group in (manifests, archives):
-        for start in range(0, len(group), FORGET_BATCH):
-            restic.run("forget", *group[start : start + FORGET_BATCH])
-    try:
-        restic.run("prune")  # also if nothing has expired: an interrupted backup or prune leaves unused data
-    except NoSpaceError:
-        restic.run("prune", "--max-repack-size=0")  # deletes only the files that are completely unused
-    return sorted(doomed)

@@ -7,32 +7,39 @@ volume. The claim has the annotation `RESTORING` until it is bound, and a repeat
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator
-from contextlib import aclosing, closing
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager, closing, suppress
+from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any, Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
+from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import label, of_kind
-from steersman_cli.volumes import placement, recovery, replacement, transfer
+from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, Volume, compare, list_volumes
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES
 from steersman_cli.volumes.transfer import DataExistsError, Progress
 from steersman_common import localvolumes as local
 from steersman_common import trash
+from steersman_common.shell import shell_command
+from steersman_common.volumedata import DATA_ID, RESTORING, State, belongs_to, data_id, is_provisioned, volume_state
 
 Document = dict[str, Any]
 
-RESTORING: Final = "steersman.io/restoring"  # annotation of a claim: the backup whose data it waits for
+TRASH_WAIT_S: Final = 10.0  # how long replaced data may take to appear in the trash
 RESTORED_TO: Final = (
     "steersman.io/restored-to"  # annotation of a volume: the other node to which a restore sends its data
 )
+
+
+class OtherDataError(DataExistsError):
+    """The volume has data that does not descend from the saved data, as after a reinstallation."""
 
 
 @dataclass(slots=True)
@@ -48,6 +55,7 @@ class VolumeRestorer:
     progress: Progress
     target: str = ""
     overwrite: bool = False
+    _staged: dict[str, transfer.Commit] = field(default_factory=dict)  # by the name of the PersistentVolume
 
     def _destination(self, nodes: dict[str, Node], home: str) -> Node:
         """Choose the node to restore on. `home` is the node to which the volume belongs."""
@@ -68,6 +76,37 @@ class VolumeRestorer:
 
         `is_own_copy` means that any data at the destination was left by an earlier run of this restore.
         """
+        if commit := self._staged.pop(volume["metadata"]["name"], None):
+            result = await commit()
+        else:
+            async with self._stage(saved, volume, node, is_own_copy=is_own_copy, moves=moves) as commit:
+                result = await commit()
+        if result.replaced:
+            await self._report_replaced(volume, result.replaced)
+        return result.layout
+
+    async def _report_replaced(self, volume: Document, name: str) -> None:
+        claim = volume["spec"].get("claimRef", {})
+        subject = f"the previous data of {claim.get('name', volume['metadata']['name'])}"
+        with suppress(TimeoutError, ApiError):
+            async with asyncio.timeout(TRASH_WAIT_S):
+                while (document := await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name)) is None:
+                    await asyncio.sleep(recovery.POLL_S)
+            if document["spec"]["expirationTime"] <= document["metadata"]["creationTimestamp"]:
+                self.progress.warn(f"{subject} is erased, because the trash is off for its volume")
+                return
+            new_claim = f"replaced-{name.removeprefix('pvc-')[:8]}"
+            command = shell_command(
+                "steer volume restore {} --claim {}", name, new_claim, namespace=claim.get("namespace")
+            )
+            self.progress.begin(f"{subject} is in the trash. To get it in a second claim, run `{command}`")
+            return
+        self.progress.warn(f"{subject} was not found in the trash: look for {name} in `steer volume list`")
+
+    @asynccontextmanager
+    async def _stage(
+        self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
+    ) -> AsyncIterator[transfer.Commit]:
         self._check_mode(saved, volume)
 
         async def archive() -> AsyncGenerator[bytes, None]:
@@ -85,10 +124,27 @@ class VolumeRestorer:
                 finally:
                     await asyncio.gather(reading, return_exceptions=True)  # a running generator cannot be closed
 
-        async with aclosing(archive()) as chunks:
-            return await transfer.import_volume(
-                self.client, node.name, volume, chunks, self.progress, overwrite=self.overwrite or is_own_copy
-            )
+        overwrite = self.overwrite or is_own_copy
+        async with (
+            aclosing(archive()) as chunks,
+            transfer.staged_import(
+                self.client, node.name, volume, chunks, self.progress, overwrite=overwrite
+            ) as commit,
+        ):
+            yield commit
+
+    @asynccontextmanager
+    async def prepared(self, targets: Sequence[tuple[SavedVolume, Document]]) -> AsyncIterator[None]:
+        """Check these PersistentVolumes, and unpack their new data. Inside the block, restoring one only swaps the data."""
+        places = [await self._check(saved, document) for saved, document in targets]
+        async with AsyncExitStack() as stack:
+            stack.callback(self._staged.clear)
+            for (saved, document), (volume, node) in zip(targets, places, strict=True):
+                staging = self._stage(saved, document, node, moves=volume.node not in ("", node.name))
+                self._staged[volume.name] = await stack.enter_async_context(staging)
+            for saved, document in targets:  # a pod may have started meanwhile
+                await self._check(saved, document)
+            yield
 
     async def _mark(self, volume: Document, node: str | None) -> None:
         await self.client.patch(VOLUMES, volume["metadata"]["name"], {"metadata": {"annotations": {RESTORED_TO: node}}})
@@ -105,32 +161,51 @@ class VolumeRestorer:
         return any((copy.path, copy.status, copy.document.get("uid")) == (volume.path, ORPHANED, "") for copy in copies)
 
     def _check_mode(self, saved: SavedVolume, target: Document) -> None:
-        mode = self._saved_document(saved)["spec"]["volumeMode"]
+        mode = self.backup.document_of(saved)["spec"]["volumeMode"]
         if mode != target["spec"]["volumeMode"]:
             raise BackupError(f"the saved volume has volumeMode {mode}, unlike the claim")
 
-    def _saved_document(self, saved: SavedVolume) -> Document:
-        return next(d for d in of_kind(self.backup.objects, "PersistentVolume") if d["metadata"]["name"] == saved.name)
+    def data_id(self, saved: SavedVolume) -> str:
+        return data_id(self.backup.document_of(saved))
 
-    async def into_volume(self, saved: SavedVolume, document: Document) -> str:
-        """Restore into an existing PersistentVolume. Raises DataExistsError."""
-        name = document["metadata"]["name"]
-        if not placement.is_provisioned(document):
+    async def _check(self, saved: SavedVolume, document: Document) -> tuple[Volume, Node]:
+        """Refuse a restore into a PersistentVolume that cannot succeed. Returns the volume and the node to restore on."""
+        if not is_provisioned(document):
+            name = document["metadata"]["name"]
             raise BackupError(f"{name} was not provisioned by the cluster: restore into a new claim with --into")
+        self._check_mode(saved, document)
         node_documents = (await self.client.list("nodes")).items
         nodes = {node.name: node for node in map(Node.from_dict, node_documents)}
         (volume,) = compare([document], node_documents, {})
-        node = self._destination(nodes, volume.node)
-        moves = volume.node not in ("", node.name)
+        if self.overwrite and _has_data(volume):
+            await placement.check_unused(self.client, volume)
+        return volume, self._destination(nodes, volume.node)
+
+    async def into_volume(self, saved: SavedVolume, document: Document) -> str:
+        """Restore into an existing PersistentVolume. Raises DataExistsError, OtherDataError."""
+        try:
+            node = await self._fill(saved, document)
+        except DataExistsError:
+            if data_id(document) != self.data_id(saved):
+                raise OtherDataError("it already has data, which does not come from the saved volume") from None
+            raise
+        await self._record_id(saved, document)
+        return node
+
+    async def _record_id(self, saved: SavedVolume, document: Document) -> None:
+        if data_id(document) != self.data_id(saved):
+            patch = {"metadata": {"annotations": {DATA_ID: self.data_id(saved)}}}
+            await self.client.patch(VOLUMES, document["metadata"]["name"], patch)
+
+    async def _fill(self, saved: SavedVolume, document: Document) -> str:
+        volume, node = await self._check(saved, document)
+        name, moves = volume.name, volume.node not in ("", node.name)
         # An earlier run was interrupted after it assigned the volume to the new node.
         if document["metadata"]["annotations"].get(RESTORED_TO) == volume.node:
             await placement.reschedule_pods(self.client, volume, volume.node, self.progress)
             await self._mark(document, None)
-        if volume.status != MISSING and local.LAYOUT in document["metadata"]["annotations"]:
-            if self.overwrite:
-                await placement.check_unused(self.client, volume)
-            elif moves:
-                raise DataExistsError(f"the volume already has data on {volume.node}")
+        if moves and _has_data(volume) and not self.overwrite:
+            raise DataExistsError(f"the volume already has data on {volume.node}")
         if not moves:
             await self._send(saved, document, node)
             return node.name
@@ -169,7 +244,7 @@ class VolumeRestorer:
             node = await self._create_volume(
                 saved, claim, is_own_copy=bool(awaited) and claim["status"]["phase"] == "Pending"
             )
-        elif volume["spec"].get("claimRef", {}).get("uid") != claim["metadata"]["uid"]:
+        elif not belongs_to(volume, claim):
             raise BackupError(
                 f"the claim {namespace}/{name} is not bound to its volume {volume_name}: delete the claim first"
             )
@@ -180,11 +255,9 @@ class VolumeRestorer:
                 if awaited != self.backup.manifest.id:
                     raise
                 node = volume["metadata"]["annotations"][local.SELECTED_NODE]
-
-        async def is_bound() -> bool:
-            return bool((await self.client.get(CLAIMS, name, namespace))["status"]["phase"] == "Bound")
-
-        await recovery.until(is_bound, f"the claim {namespace}/{name} is not bound to {volume_name}")
+                if DATA_ID not in volume["metadata"]["annotations"]:  # an earlier version began this restore
+                    await self._record_id(saved, volume)
+        await verification.verify(self.client, namespace, name, self.data_id(saved))
         if awaited:
             await self.client.patch(CLAIMS, name, {"metadata": {"annotations": {RESTORING: None}}}, namespace)
         return node
@@ -197,7 +270,8 @@ class VolumeRestorer:
                 "`steer volume list`. To use the backup instead, delete the claim and repeat the command"
             )
         node = await self._node_for(saved)
-        volume = new_volume(self._saved_document(saved), name, claim, node)
+        volume = new_volume(self.backup.document_of(saved), name, claim, node)
+        volume["metadata"]["annotations"][DATA_ID] = self.data_id(saved)
         await self.client.create(volume, dry_run=True)
         try:
             volume["metadata"]["annotations"][local.LAYOUT] = await self._send(
@@ -207,6 +281,10 @@ class VolumeRestorer:
             raise BackupError(f"{error}, which is an orphaned copy. Add --overwrite to replace it") from None
         await self.client.create(volume)
         return node.name
+
+
+def _has_data(volume: Volume) -> bool:
+    return volume.status != MISSING and volume_state(volume.document) != State.EMPTY
 
 
 def new_volume(saved: Document, name: str, claim: Document, node: Node) -> Document:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import tempfile
+from collections import defaultdict
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -21,19 +23,19 @@ from steersman.v1 import cluster_pb2
 from steersman.version import VERSION
 from steersman_cli.backup import catalog, images
 from steersman_cli.backup.catalog import Manifest, Omission, SavedVolume
-from steersman_cli.backup.hooks import Hooks
+from steersman_cli.backup.hooks import BUDGET_S, Budget, Hooks
 from steersman_cli.backup.restic import BackupError, Restic, ResticError
 from steersman_cli.backup.selection import NO_DATA_YET, Group, label, select_volumes
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import transfer
-from steersman_cli.volumes.recovery import VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import backups, snapshots
-from steersman_common import localvolumes as local
+from steersman_common.volumedata import State, volume_state
 
 Document = dict[str, Any]
 
 PAGE: Final = 500  # objects per request
+SMALL_PAGE: Final = 16  # so many of the largest objects fit into a response
 NOT_SAVED: Final = (("v1", "Event"), ("events.k8s.io/v1", "Event"), ("storage.steersman.io/v1", "TrashedVolume"))
 
 
@@ -44,6 +46,7 @@ class Creator:
     Attributes:
         max_freeze_s: how long a volume's writes may wait.
         drill_namespace: save no images and only this namespace's volumes, and do not count as a backup for monitoring.
+        hook_budget_s: how long the hooks of one namespace may take together.
     """
 
     client: AsyncClient
@@ -53,6 +56,7 @@ class Creator:
     progress: Progress
     max_freeze_s: int
     drill_namespace: str = ""
+    hook_budget_s: float = BUDGET_S
 
     async def run(self) -> tuple[Manifest, int]:
         """Returns the manifest, and the bytes that were new to the repository. Raises ApiError, BackupError."""
@@ -71,13 +75,22 @@ class Creator:
         manifest.cluster_uid = catalog.cluster_uid(objects)
         if not self.drill_namespace:
             await self._save_images(manifest)
+        has_all_else = not manifest.failed
         selection = select_volumes(objects, self.drill_namespace)
         manifest.skipped += selection.skipped
         manifest.failed += selection.failed
+        budgets = defaultdict[str, Budget](lambda: Budget(self.hook_budget_s))  # by namespace
         for group in selection.groups:
-            await self._save_group(group, manifest)
+            await self._save_group(group, manifest, budgets[group.volumes[0].claim.partition("/")[0]])
         self.progress.begin("finishing the backup")
-        last = await asyncio.to_thread(catalog.finish, self.restic, manifest, files, self.progress)
+        last = await asyncio.to_thread(
+            catalog.finish,
+            self.restic,
+            manifest,
+            files,
+            self.progress,
+            lacks_only_volumes=has_all_else and bool(manifest.failed),
+        )
         if not manifest.failed and not self.drill_namespace:
             await self._record(manifest)
         return manifest, sum(part.added for part in (*manifest.parts, last))
@@ -104,18 +117,29 @@ class Creator:
                 or not {"list", "create"} <= set(kind.verbs)
             ):
                 continue
-            token = ""
             try:
-                while True:
-                    page = await self.client.list(f"{kind.api_version}/{kind.kind}", limit=PAGE, continue_token=token)
-                    objects += [{**item, "apiVersion": kind.api_version, "kind": kind.kind} for item in page.items]
-                    if not (token := page.continue_token):
-                        break
+                async for item in self._list(f"{kind.api_version}/{kind.kind}"):
+                    objects.append({**item, "apiVersion": kind.api_version, "kind": kind.kind})
             except ApiError as error:
                 if kind.api_version == "v1":  # without the core kinds, the backup would not know its volumes
                     raise
                 manifest.failed.append(Omission(f"the {kind.plural} of {kind.api_version}", error.message))
         return objects
+
+    async def _list(self, kind: str) -> AsyncIterator[Document]:
+        token, limit = "", PAGE
+        while True:
+            try:
+                page = await self.client.list(kind, limit=limit, continue_token=token)
+            except ApiError as error:
+                if error.reason not in ("TooManyRequests", "RequestEntityTooLarge") or limit == SMALL_PAGE:
+                    raise
+                limit = SMALL_PAGE  # gRPC reports an oversized response with these reasons
+                continue
+            for item in page.items:
+                yield item
+            if not (token := page.continue_token):
+                return
 
     async def _save_images(self, manifest: Manifest) -> None:
         try:
@@ -123,28 +147,25 @@ class Creator:
         except ApiError as error:
             manifest.failed.append(Omission(images.ALL, error.message))
 
-    async def _save_group(self, group: Group, manifest: Manifest) -> None:
+    async def _save_group(self, group: Group, manifest: Manifest, budget: Budget) -> None:
         hooks = None
         try:
-            hooks = Hooks(self.client, group.pods)
+            hooks = Hooks(self.client, group.pods, budget)
             try:
                 await self._copy(group, hooks, manifest)
             finally:
                 await hooks.after()
         except ResticError:
             raise
-        except (ApiError, BackupError, VolumeError) as error:
+        except Exception as error:  # no input of one namespace may stop the backup of the others
             saved = {volume.name for volume in manifest.volumes}
             for volume in (volume for volume in group.volumes if volume.name not in saved):
-                subject, used = (
-                    label(volume.name, volume.claim),
-                    local.LAYOUT in volume.document["metadata"]["annotations"],
-                )
-                if isinstance(error, transfer.NoDataError) and not used:
+                subject = label(volume.name, volume.claim)
+                if isinstance(error, transfer.NoDataError) and volume_state(volume.document) == State.EMPTY:
                     manifest.skipped.append(Omission(subject, NO_DATA_YET))
                 else:
                     manifest.failed.append(
-                        Omission(subject, error.message if isinstance(error, ApiError) else str(error))
+                        Omission(subject, error.message if isinstance(error, ApiError) else str(error) or repr(error))
                     )
         finally:
             if hooks is not None:

@@ -4,21 +4,32 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from steersman import streams
 from steersman.client import AsyncClient
+from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Pod
+from steersman.v1 import streams_pb2
 from steersman_cli.backup.restic import BackupError
+from steersman_common.durations import parse_duration
 
 PRE, POST = "pre", "post"
 DEFAULT_TIMEOUT: Final = "30s"
-_DURATION: Final = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?")
+BUDGET_S: Final = 3 * 3600.0
+MIN_POST_S: Final = 30.0  # a post-backup hook may release a lock, so it gets this long even beyond the budget
 RETRY_S: Final = 0.5
-OUTPUT_TAIL: Final = 500  # characters of a failed command's output
+OUTPUT_TAIL: Final = 500  # bytes of a failed command's output
+
+
+@dataclass(slots=True)
+class Budget:
+    """How much longer one namespace's hooks may delay a backup."""
+
+    remaining_s: float = BUDGET_S
 
 
 class Hook(NamedTuple):
@@ -28,7 +39,7 @@ class Hook(NamedTuple):
     phase: str
     container: str
     command: list[str]
-    timeout_s: int
+    timeout_s: float
     required: bool
 
 
@@ -43,19 +54,39 @@ def hook_of(pod: Pod, phase: str) -> Hook | None:
         return None
     try:
         command = json.loads(text) if text.startswith("[") else [text]
-    except ValueError:
+        "".join(command).encode()  # only strings of valid Unicode
+    except (ValueError, TypeError, RecursionError):
         command = []
-    if not command or not all(isinstance(word, str) for word in command):
+    if not command:
         raise invalid("command", 'a JSON list such as ["sh", "-c", "sync"]')
-    duration = _DURATION.fullmatch(annotations.get(f"{prefix}timeout") or DEFAULT_TIMEOUT)
-    if duration is None:
-        raise invalid("timeout", "a duration such as 30s or 5m")
+    try:
+        timeout_s = parse_duration(annotations.get(f"{prefix}timeout") or DEFAULT_TIMEOUT)
+    except ValueError:
+        raise invalid("timeout", "a duration such as 30s or 5m") from None
     on_error = annotations.get(f"{prefix}on-error", "Fail")
     if on_error not in ("Fail", "Continue"):
         raise invalid("on-error", "Fail or Continue")
-    hours, minutes, seconds = (int(number or 0) for number in duration.groups())
     container = annotations.get(f"{prefix}container") or pod.spec.containers[0].name
-    return Hook(pod, phase, container, command, hours * 3600 + minutes * 60 + seconds, on_error == "Fail")
+    return Hook(pod, phase, container, command, timeout_s, on_error == "Fail")
+
+
+async def _execute(client: AsyncClient, hook: Hook) -> streams.Completed:
+    """Run a hook's command once. Only the end of its output is kept, because the output may be endless."""
+    start = streams_pb2.ExecStart(
+        namespace=hook.pod.namespace,
+        pod=hook.pod.name,
+        container=hook.container,
+        command=hook.command,
+        stdout=True,
+        stderr=True,
+    )
+    duplex, stdout, stderr = await client.exec(start), b"", b""
+    try:
+        while (frame := await duplex.receive()) is not None and frame.WhichOneof("frame") in ("stdout", "stderr"):
+            stdout, stderr = (stdout + frame.stdout)[-OUTPUT_TAIL:], (stderr + frame.stderr)[-OUTPUT_TAIL:]
+        return streams.Completed(streams.ended(frame), stdout, stderr)
+    finally:
+        duplex.cancel()
 
 
 async def _run(client: AsyncClient, hook: Hook) -> streams.Completed:
@@ -65,26 +96,29 @@ async def _run(client: AsyncClient, hook: Hook) -> streams.Completed:
     """
     while True:
         try:
-            return await streams.run(
-                client, hook.pod.name, hook.command, namespace=hook.pod.namespace, container=hook.container
-            )
+            return await _execute(client, hook)
         except ApiError as error:
             if hook.phase == PRE or error.reason != "ServiceUnavailable":
                 raise
         await asyncio.sleep(RETRY_S)
 
 
-async def _failure(client: AsyncClient, hook: Hook) -> str:
+async def _failure(client: AsyncClient, hook: Hook, budget: Budget) -> str:
     """Run a hook. Returns why it failed, or ""."""
     name = f"the {hook.phase}-backup hook of pod {hook.pod.key}"
+    started = SystemClock().monotonic()
+    timeout_s = min(hook.timeout_s, max(budget.remaining_s, MIN_POST_S if hook.phase == POST else 0))
     try:
-        async with asyncio.timeout(hook.timeout_s):
+        async with asyncio.timeout(timeout_s):
             result = await _run(client, hook)
     except TimeoutError:
-        return f"{name} did not finish within {hook.timeout_s} s"
+        limit = ", the time that its namespace's hooks had left" if timeout_s < hook.timeout_s else ""
+        return f"{name} did not finish within {timeout_s:g} s{limit}"
     except ApiError as error:
         return f"{name} could not be run: {error.message}"
-    output = (result.stderr or result.stdout).decode(errors="replace").strip()[-OUTPUT_TAIL:]
+    finally:
+        budget.remaining_s -= SystemClock().monotonic() - started
+    output = (result.stderr or result.stdout).decode(errors="replace").strip()
     return f"{name} exited with {result.code}{f': {output}' if output else ''}" if result.code else ""
 
 
@@ -96,7 +130,8 @@ class Hooks:
         errors: the failures of the other post-backup hooks.
     """
 
-    def __init__(self, client: AsyncClient, pods: Sequence[Pod]) -> None:
+    def __init__(self, client: AsyncClient, pods: Sequence[Pod], budget: Budget) -> None:
+        self._budget = budget
         self._client = client
         self._hooks = [(hook_of(pod, PRE), hook_of(pod, POST)) for pod in pods if pod.status.phase == "Running"]
         self._due: list[Hook] = []
@@ -106,9 +141,11 @@ class Hooks:
     async def before(self) -> None:
         """Run the pre-backup hooks. Raises BackupError. Call `after` whether or not this succeeds."""
         for pre, post in self._hooks:
+            if (pre or post) and self._budget.remaining_s <= 0:
+                raise BackupError("its namespace's backup hooks have used up their time: make them faster")
             if post is not None:
                 self._due.append(post)
-            if pre is not None and (failure := await _failure(self._client, pre)):
+            if pre is not None and (failure := await _failure(self._client, pre, self._budget)):
                 if pre.required:
                     raise BackupError(failure)
                 self.warnings.append(failure)
@@ -116,6 +153,6 @@ class Hooks:
     async def after(self) -> None:
         """Run the post-backup hooks that have not finished yet."""
         while self._due:
-            if failure := await _failure(self._client, self._due[-1]):
+            if failure := await _failure(self._client, self._due[-1], self._budget):
                 (self.errors if self._due[-1].required else self.warnings).append(failure)
             self._due.pop()

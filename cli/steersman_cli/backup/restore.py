@@ -1,7 +1,8 @@
 """Restores the control plane's files, all images and volumes, one namespace, or one claim.
 
 Objects and images that exist are never changed. Volume data that exists is replaced only with `overwrite`. So every
-restore can be repeated, and then continues where it failed.
+restore can be repeated, and then continues where it failed. A claim that keeps other data than the saved data (see
+`volumedata`) is reported as failed. The volumes of a namespace are overwritten only once all their new data is unpacked.
 
 An item that a partial backup failed to save is restored from the newest older backup that has it. If there is no such
 backup, or the user named the backup or asked to overwrite data, the item is reported as failed.
@@ -13,7 +14,7 @@ import asyncio
 import difflib
 import re
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
@@ -23,28 +24,32 @@ import msgspec
 from steersman._files import open_atomically
 from steersman._mergepatch import merge_patch
 from steersman.errors import ApiError
+from steersman.types import Pod
 from steersman_cli.backup import catalog, images
 from steersman_cli.backup.catalog import Backup, Omission, SavedVolume
-from steersman_cli.backup.claims import VolumeRestorer
+from steersman_cli.backup.claims import OtherDataError, VolumeRestorer
 from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.restic import BackupError
-from steersman_cli.backup.selection import NO_DATA_YET, label, of_kind
+from steersman_cli.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
 from steersman_cli.backup.writer import ObjectWriter
 from steersman_cli.images.cluster_registry import ClusterRegistry
-from steersman_cli.volumes import recovery, replacement
-from steersman_cli.volumes.listing import MISSING, compare, list_trash
-from steersman_cli.volumes.placement import is_provisioned
+from steersman_cli.volumes import recovery, replacement, verification
+from steersman_cli.volumes.listing import MISSING, Volume, compare, list_trash
 from steersman_cli.volumes.recovery import VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import DataExistsError
 from steersman_common import savedobjects as objects
 from steersman_common.images import namespaces
 from steersman_common.images.reference import Reference
+from steersman_common.references import claim_names
+from steersman_common.shell import shell_command
 from steersman_common.trash import TRASHED
+from steersman_common.volumedata import awaited_backup, belongs_to, is_provisioned
 
 Document = dict[str, Any]
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
+OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"
 MAX_NAMES: Final = 20  # the most names that an error message lists
 
 
@@ -99,8 +104,13 @@ class Restorer:
         """Record a failure of the block, and continue."""
         try:
             yield
+        except OtherDataError as error:
+            self._outcome.failed.append(Omission(what, f"{error}. {OVERWRITE_ADVICE}"))
         except DataExistsError:
             self._outcome.unchanged.append(f"data of {what}")
+            self._progress.warn(
+                f"{what} keeps its current data, which may have changed since the backup. {OVERWRITE_ADVICE}"
+            )
         except (ApiError, BackupError, VolumeError, OSError) as error:
             self._outcome.failed.append(Omission(what, error.message if isinstance(error, ApiError) else str(error)))
 
@@ -148,19 +158,54 @@ class Restorer:
                 advice = "restore the control plane first, or use --namespace or --claim"
                 reason = f"the cluster has no PersistentVolume {saved.name}: {advice}"
                 self._outcome.failed.append(Omission(label(saved.name, saved.claim), reason))
+        by_namespace: dict[str, list[Volume]] = {}
         for volume in compare(filter(is_provisioned, current.values()), (await self._client.list("nodes")).items, {}):
-            subject = label(volume.name, volume.claim)
-            with self._attempt(subject):
-                if source := await self._source(volume.name, subject):
-                    volumes, saved = source
-                    node = await volumes.into_volume(saved, volume.document)
-                    self._outcome.restored.append(f"data of {subject} on {node}")
-                elif volume.status == MISSING:
-                    advice = f"`steer volume accept-loss {volume.name}` continues with an empty volume"
-                    if all(entry.what != subject for entry in manifest.skipped):
-                        raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
-                    self._progress.warn(f"the data of {subject} is missing, and was left out of the backup. {advice}")
+            by_namespace.setdefault(volume.claim.partition("/")[0], []).append(volume)
+        for volumes in by_namespace.values():
+            async with AsyncExitStack() as stack:
+                if await self._prepare(stack, [(v.name, label(v.name, v.claim), v.document) for v in volumes]):
+                    for volume in volumes:
+                        await self._volume_of_cluster(volume)
+        for claim in await self._client.list(recovery.CLAIMS, ""):
+            if awaited_backup(claim) and claim["spec"].get("volumeName") not in current:
+                reason = "an earlier restore of it has not finished: repeat that restore, or delete the claim"
+                self._outcome.failed.append(Omission(_claim_label(claim), reason))
         return self._outcome
+
+    async def _prepare(self, stack: AsyncExitStack, targets: Sequence[tuple[str, str, Document]]) -> bool:
+        """Prepare to overwrite volumes together, and return whether the restore may continue.
+
+        A target is a saved volume's name, its label, and the PersistentVolume that gets its data.
+        """
+        if not self._volumes.overwrite:
+            return True
+        try:
+            pairs = [
+                (source[1], target) for name, what, target in targets if (source := await self._source(name, what))
+            ]
+            await stack.enter_async_context(self._volumes.prepared(pairs))
+        except (ApiError, BackupError, VolumeError, OSError) as error:
+            reason = f"{error.message if isinstance(error, ApiError) else error}. None of their data was replaced"
+            self._outcome.failed.append(Omission(", ".join(what for _, what, _ in targets), reason))
+            return False
+        return True
+
+    async def _volume_of_cluster(self, volume: Volume) -> None:
+        subject, manifest = label(volume.name, volume.claim), self._backup.manifest
+        with self._attempt(subject):
+            if source := await self._source(volume.name, subject):
+                volumes, saved = source
+                node = await volumes.into_volume(saved, volume.document)
+                namespace, _, name = volume.claim.partition("/")
+                claim = await recovery.get_or_none(self._client, recovery.CLAIMS, name, namespace) if name else None
+                if claim and belongs_to(volume.document, claim) and "deletionTimestamp" not in claim["metadata"]:
+                    await verification.verify(self._client, namespace, name, volumes.data_id(saved))
+                self._outcome.restored.append(f"data of {subject} on {node}")
+            elif volume.status == MISSING:
+                advice = f"`steer volume accept-loss {volume.name}` continues with an empty volume"
+                if all(entry.what != subject for entry in manifest.skipped):
+                    raise BackupError(f"its data is missing, and is not in backup {manifest.id}. {advice}")
+                self._progress.warn(f"the data of {subject} is missing, and was left out of the backup. {advice}")
 
     async def claim(self, namespace: str, name: str, into: str) -> Outcome:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
@@ -168,6 +213,11 @@ class Restorer:
         await self._warn_of_newer_data(namespace, name)
         document = self._saved_claims(namespace).get(name)
         source = await self._claim_source(document) if document else None
+        if source is None and (released := self._released_claim(namespace, name)):
+            document, source = released, await self._claim_source(released)
+            self._progress.warn(
+                f"using the volume {released['spec']['volumeName']}, whose claim was deleted before the backup"
+            )
         if document is None or source is None:
             reason = next((f" ({entry.reason})" for entry in manifest.skipped if entry.what == label("", key)), "")
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
@@ -208,8 +258,43 @@ class Restorer:
                     )
 
     async def _claim_source(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
-        volume = claim["spec"].get("volumeName")
+        volume, awaited = claim["spec"].get("volumeName"), awaited_backup(claim)
+        if awaited and not self._backup.manifest.volume(volume):
+            return await self._awaited_source(claim_key(claim), awaited)
         return await self._source(volume, _claim_label(claim)) if volume else None
+
+    async def _awaited_source(self, key: str, awaited: str) -> tuple[VolumeRestorer, SavedVolume]:
+        """Find the data of a claim that was itself being restored when this backup was made. Raises BackupError."""
+        if self._backup.is_default and not self._volumes.overwrite:
+            candidates = (
+                backup for backup in self._backup.older(catalog.CLUSTER_FILE) if backup.manifest.id == awaited
+            )
+            older = await asyncio.to_thread(next, candidates, None)
+            if older and len(saved := [volume for volume in older.manifest.volumes if volume.claim == key]) == 1:
+                self._progress.warn(f"using the older backup {awaited}, made at {older.manifest.time}, for claim {key}")
+                return replace(self._volumes, backup=older), saved[0]
+        raise UnsavedError(
+            f"claim {key} was still being restored when backup {self._backup.manifest.id} was made{self._other_backup(key)}"
+        )
+
+    def _released(self, namespace: str) -> list[SavedVolume]:
+        """The saved volumes whose claim in a namespace had been deleted."""
+        bound = {claim["spec"].get("volumeName") for claim in self._saved_claims(namespace).values()}
+        return [v for v in self._backup.manifest.volumes if v.claim.startswith(f"{namespace}/") and v.name not in bound]
+
+    def _released_claim(self, namespace: str, name: str) -> Document | None:
+        """Build a claim for the released volume that has this name, or whose claim had it. Raises BackupError."""
+        matches = [saved for saved in self._released(namespace) if name in (saved.name, saved.claim.partition("/")[2])]
+        if len(matches) > 1:
+            choices = " or ".join(f"{namespace}/{saved.name}" for saved in matches)
+            raise BackupError(f"the backup has several released volumes of that claim: give {choices} to --claim")
+        if not matches:
+            return None
+        spec = self._backup.document_of(matches[0])["spec"]
+        request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
+        request |= {"volumeName": matches[0].name, "resources": {"requests": spec["capacity"]}}
+        metadata = {"name": name, "namespace": namespace, "uid": ""}
+        return {"apiVersion": "v1", "kind": CLAIM_KIND, "metadata": metadata, "spec": request}
 
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
         if (current := await self._writer.current(claim)) is None:
@@ -275,12 +360,7 @@ class Restorer:
         if await self._writer.current(namespace) is None:
             return self._outcome
         await asyncio.to_thread(self._restore_images, image_target)
-        originals = self._saved_claims(name)
-        ready = [
-            await self._claim_of_namespace(claim, originals[claim["metadata"]["name"]])
-            for claim in of_kind(documents, CLAIM_KIND)
-        ]
-        if not all(ready):
+        if not await self._claims_of_namespace(name, of_kind(documents, CLAIM_KIND)):
             reason = "pods could start without their data; fix the failures above and repeat the command"
             self._outcome.failed.append(Omission("the namespace's other objects", reason))
             return self._outcome
@@ -319,6 +399,32 @@ class Restorer:
             self._progress.warn(f"in the copy, {warning}")
         return copies
 
+    async def _claims_of_namespace(self, namespace: str, claims: Sequence[Document]) -> bool:
+        """Restore the claims that were saved in a namespace. Returns whether pods may start."""
+        for saved in self._released(namespace):
+            command = shell_command(
+                "steer backup restore {} --claim {}/{}", self._backup.manifest.id, namespace, saved.name
+            )
+            self._progress.warn(
+                f"the backup also has the data of the deleted claim {saved.claim}. To get it, run `{command}`"
+            )
+        originals, targets = self._saved_claims(namespace), []
+        pairs = [(claim, originals[claim["metadata"]["name"]]) for claim in claims]
+        for claim, original in pairs if self._volumes.overwrite else ():
+            current, volume = await verification.claim_and_volume(self._client, *claim_key(claim).split("/"))
+            if current and "deletionTimestamp" in current["metadata"]:
+                raise BackupError(f"the {_claim_label(claim)} is being deleted: wait until it is gone, or use --into")
+            if current and volume and belongs_to(volume, current):
+                targets.append((original["spec"].get("volumeName", ""), _claim_label(original), volume))
+        # Claims without a volume come first, so that their failure leaves the existing data as it is.
+        existing = {what for _, what, _ in targets}
+        if not all([await self._claim_of_namespace(*pair) for pair in pairs if _claim_label(pair[1]) not in existing]):
+            return False
+        async with AsyncExitStack() as stack:
+            return await self._prepare(stack, targets) and all(
+                [await self._claim_of_namespace(*pair) for pair in pairs if _claim_label(pair[1]) in existing]
+            )
+
     async def _claim_of_namespace(self, claim: Document, original: Document) -> bool:
         """Restore a claim and its data. Returns whether pods may start."""
         subject, failures = _claim_label(claim), len(self._outcome.failed)
@@ -330,6 +436,10 @@ class Restorer:
                     raise BackupError(f"{error}. To continue without the data, create the claim yourself") from None
                 self._outcome.failed.append(Omission(subject, str(error)))
                 return True
+            except OtherDataError as error:
+                self._outcome.failed.append(Omission(subject, f"{error}. {OVERWRITE_ADVICE}"))
+                pods = await self._client.list(Pod, claim["metadata"]["namespace"])
+                return any(claim["metadata"]["name"] in claim_names(pod) for pod in pods)  # they have started anyway
         return len(self._outcome.failed) == failures
 
     async def _fill_claim(self, claim: Document, original: Document) -> None:
@@ -339,17 +449,28 @@ class Restorer:
             await self._create_claim(claim, volumes, saved)
             node = await volumes.into_claim(saved, namespace, name)
             self._outcome.restored.append(f"data of claim {namespace}/{name} on {node}")
-        elif Omission(_claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped:
-            await self._writer.create(merge_patch(claim, {"spec": {"volumeName": None}}))
-        elif await self._writer.create(claim) and original["spec"].get("volumeName"):
-            volume = claim["spec"].get("volumeName")
-            pending = (
-                f"It stays Pending until the volume {volume} is available. To start with an empty volume, recreate the "
+            return
+        was_empty = (
+            not original["spec"].get("volumeName")
+            or Omission(_claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped
+        )
+        created = await self._writer.create(merge_patch(claim, {"spec": {"volumeName": None}}) if was_empty else claim)
+        current, volume = await verification.claim_and_volume(self._client, namespace, name)
+        problem = f"the backup has no data of claim {namespace}/{name}"
+        awaited = current["spec"].get("volumeName") if current else ""
+        holder = volume["spec"].get("claimRef", {}).get("uid") if volume else None
+        if current and awaited and (volume is None or holder not in (None, current["metadata"]["uid"])):
+            problem += (
+                f". It stays Pending until the volume {awaited} is available. To start with an empty volume, recreate the "
                 "claim without volumeName"
             )
-            self._progress.warn(
-                f"the backup has no data of claim {namespace}/{name}. {pending if volume else 'It starts empty'}"
-            )
+            if not is_opted_out(original):
+                raise UnsavedError(problem)
+            self._progress.warn(problem)
+        elif created and not was_empty:
+            self._progress.warn(f"{problem}. It {f'uses the volume {awaited}' if awaited else 'starts empty'}")
+        elif not created and self._volumes.overwrite:
+            self._progress.warn(f"{problem}, so it keeps its current data")
 
     async def _restore_objects(
         self, documents: Sequence[Document], owners: dict[str, Document], *, with_status: bool = False
@@ -361,7 +482,7 @@ class Restorer:
 
 
 def _claim_label(claim: Document) -> str:
-    return label("", f"{claim['metadata']['namespace']}/{claim['metadata']['name']}")
+    return label("", claim_key(claim))
 
 
 def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:

@@ -31,7 +31,7 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
 from steersman.v1 import cluster_pb2 as pb
-from steersman_cli.backup import catalog, ownership
+from steersman_cli.backup import catalog, ownership, pruning
 from steersman_cli.backup.create import Creator
 from steersman_cli.backup.restic import BackupError, Restic
 from steersman_cli.backup.selection import OPT_OUT, label
@@ -190,7 +190,7 @@ def _check_directory(request: Request, path: Path, reporter: Reporter) -> None:
 def _back_up(
     request: Request, status: pb.BackupScheduleStatus, restic: Restic, reporter: Reporter, result: pb.BackupJobResult
 ) -> None:
-    """Create and verify a backup. Prune old backups only if the new backup is complete and readable."""
+    """Create and verify a backup. Prune old backups only if the new backup is readable."""
     manifest = asyncio.run(_create(request, status.schedule, restic, reporter))
     result.backup = manifest.id
     reporter.warnings += [f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped]
@@ -199,20 +199,20 @@ def _back_up(
         for volume in manifest.volumes
         if volume.live_reason
     ]
-    if manifest.failed:
-        raise BackupError(
-            f"backup {manifest.id} is partial, so nothing was pruned: {_format_omissions(manifest.failed)}. "
-            f"To leave out a claim, annotate it with {OPT_OUT}=false"
-        )
-    _verify(restic, manifest.id, reporter)
+    _verify(restic, manifest.id, reporter, manifest.status)
     reporter.begin("pruning old backups")
     try:
-        catalog.prune(restic, status.schedule.keep, SystemClock().now(), dry_run=False)
+        pruning.prune(restic, status.schedule.keep, SystemClock().now(), dry_run=False)
     except BackupError as error:
         result.prune_error = str(error)
+    if manifest.failed:
+        raise BackupError(
+            f"backup {manifest.id} is partial: {_format_omissions(manifest.failed)}. "
+            f"To leave out a claim, annotate it with {OPT_OUT}=false"
+        )
 
 
-def _verify(restic: Restic, backup_id: str, reporter: Reporter) -> None:
+def _verify(restic: Restic, backup_id: str, reporter: Reporter, status: str = catalog.COMPLETE) -> None:
     """Read a backup back, and mark it as damaged if that fails. Raises BackupError.
 
     A damaged backup is neither restored by default nor counted when pruning.
@@ -222,11 +222,9 @@ def _verify(restic: Restic, backup_id: str, reporter: Reporter) -> None:
     except BackupError as error:
         damaged = [catalog.Omission(catalog.CLUSTER_FILE, str(error))]
     if any(entry.what != catalog.REPOSITORY for entry in damaged):
-        complete = f"status={catalog.COMPLETE}"
+        tag = f"status={status}"
         try:
-            restic.run(
-                "tag", f"--tag=backup={backup_id},{complete}", f"--remove={complete}", f"--add=status={catalog.DAMAGED}"
-            )
+            restic.run("tag", f"--tag=backup={backup_id},{tag}", f"--remove={tag}", f"--add=status={catalog.DAMAGED}")
         except BackupError as error:
             reporter.warn(f"backup {backup_id} could not be marked as damaged: {error}")
     if damaged:
@@ -248,7 +246,13 @@ async def _create(
     async with AsyncClient(GrpcTransport.from_config(cluster), lossless=False) as client:
         with ClusterRegistry.of(cluster) as registry:
             manifest, _ = await Creator(
-                client, registry, restic, cluster.name, reporter, schedule.max_freeze_seconds
+                client,
+                registry,
+                restic,
+                cluster.name,
+                reporter,
+                schedule.max_freeze_seconds,
+                hook_budget_s=schedule.timeout_seconds / 4,
             ).run()
     return manifest
 

@@ -9,9 +9,8 @@ from typing import Any, Final
 from steersman.types import Node, Pod
 from steersman_cli.backup.catalog import Omission
 from steersman_cli.volumes.listing import MISSING, Volume, at_risk, compare
-from steersman_cli.volumes.placement import is_provisioned
-from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
+from steersman_common.volumedata import State, awaited_backup, is_provisioned, volume_state
 
 Document = dict[str, Any]
 
@@ -47,6 +46,14 @@ def label(name: str, claim: str) -> str:
     return f"claim {claim}" if claim else f"volume {name}"
 
 
+def claim_key(claim: Document) -> str:
+    return f"{claim['metadata']['namespace']}/{claim['metadata']['name']}"
+
+
+def is_opted_out(claim: Document) -> bool:
+    return bool(claim["metadata"].get("annotations", {}).get(OPT_OUT) == "false")
+
+
 def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selection:
     """Plan the backup of the volumes among a cluster's objects, or only of one namespace's."""
     documents, node_documents = of_kind(objects, "PersistentVolume"), of_kind(objects, "Node")
@@ -56,17 +63,16 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
     for pod in pods:
         for name in claim_names(pod):
             users.setdefault(f"{pod.namespace}/{name}", []).append(pod)
-    opted_out = {
-        f"{claim['metadata']['namespace']}/{claim['metadata']['name']}"
-        for claim in of_kind(objects, "PersistentVolumeClaim")
-        if claim["metadata"].get("annotations", {}).get(OPT_OUT) == "false"
-    }
+    claims = [c for c in of_kind(objects, "PersistentVolumeClaim") if namespace in ("", c["metadata"]["namespace"])]
+    opted_out = {claim_key(claim) for claim in claims if is_opted_out(claim)}
     selection = Selection(skipped=[*_foreign_volumes(documents), *dict.fromkeys(_inline_volumes(pods))])
+    selection.failed += _claims_without_volume(claims, documents)
     for volume in compare(list(filter(is_provisioned, documents)), node_documents, {}):
         subject, node = label(volume.name, volume.claim), volume.node or next(iter(ready), "")
         if namespace and not volume.claim.startswith(f"{namespace}/"):
             continue
-        if volume.claim in opted_out:
+        is_released = volume_state(volume.document) == State.RELEASED  # a claim of that name has other data
+        if volume.claim in opted_out and not is_released:
             selection.skipped.append(Omission(subject, f'it has the annotation {OPT_OUT}: "false"'))
         elif volume.status == MISSING:
             selection.failed.append(Omission(subject, "its data is missing; see `steer volume list`"))
@@ -75,8 +81,21 @@ def select_volumes(objects: Sequence[Document], namespace: str = "") -> Selectio
         elif node not in ready:
             selection.failed.append(Omission(subject, f"{node} is not Ready" if node else "no node is Ready"))
         else:
-            _add(selection.groups, Group(node, [volume], list(users.get(volume.claim, ()))))
+            _add(selection.groups, Group(node, [volume], [] if is_released else list(users.get(volume.claim, ()))))
     return selection
+
+
+def _claims_without_volume(claims: Sequence[Document], volumes: Sequence[Document]) -> Iterator[Omission]:
+    """The claims that should have data, but have no PersistentVolume to read it from."""
+    names = {volume["metadata"]["name"] for volume in volumes}
+    for claim in claims:
+        if claim["spec"].get("volumeName") in names or is_opted_out(claim) or "deletionTimestamp" in claim["metadata"]:
+            continue
+        subject = label("", claim_key(claim))
+        if claim.get("status", {}).get("phase") == "Lost":  # a Bound claim may just be newer than the list of volumes
+            yield Omission(subject, "its PersistentVolume does not exist. If a move was interrupted, repeat it")
+        elif awaited_backup(claim):
+            yield Omission(subject, "its restore has not finished. Repeat the restore, or delete the claim")
 
 
 def _stands_alone(volume: Volume) -> bool:
@@ -84,7 +103,7 @@ def _stands_alone(volume: Volume) -> bool:
 
     This applies to shared volumes, which cannot be frozen, and to new volumes, which may have no data.
     """
-    return not volume.node or local.LAYOUT not in volume.document["metadata"]["annotations"]
+    return not volume.node or volume_state(volume.document) == State.EMPTY
 
 
 def _add(groups: list[Group], new: Group) -> None:

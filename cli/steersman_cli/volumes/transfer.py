@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import json
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, Protocol
 
@@ -17,6 +17,7 @@ from steersman_cli.volumes.recovery import VolumeError
 
 Document = dict[str, Any]
 Start = pb.VolumesStart
+Commit = Callable[[], Awaitable[pb.VolumeEnd]]
 
 CHUNK: Final = 256 << 10  # bytes per frame
 
@@ -56,12 +57,12 @@ class _Call:
         return False
 
     async def start(
-        self, mode: Start.Mode.ValueType, volumes: Sequence[Document], max_freeze_s: int = 0
+        self, mode: Start.Mode.ValueType, volumes: Sequence[Document], max_freeze_s: int = 0, *, hold: bool = False
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
             pb.StreamFrame(
-                volumes=Start(node=self._node, volumes=documents, mode=mode, max_freeze_seconds=max_freeze_s)
+                volumes=Start(node=self._node, volumes=documents, mode=mode, max_freeze_seconds=max_freeze_s, hold=hold)
             )
         )
         return (await self.receive("volumes_ready")).volumes_ready
@@ -128,18 +129,47 @@ async def import_volume(
 
     Raises ApiError, DataExistsError, VolumeError.
     """
+    async with staged_import(client, node, volume, archive, progress, overwrite=overwrite) as commit:
+        return (await commit()).layout
+
+
+@asynccontextmanager
+async def staged_import(
+    client: AsyncClient,
+    node: str,
+    volume: Document,
+    archive: AsyncIterable[bytes],
+    progress: Progress,
+    *,
+    overwrite: bool,
+) -> AsyncIterator[Commit]:
+    """Unpack an archive beside a volume. The volume changes only if the block calls the function that it gets.
+
+    Raises ApiError, DataExistsError, VolumeError.
+    """
     call, digest = _Call(client, node), hashlib.sha256()
+
+    async def send_end() -> None:
+        await call.send(pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
+
+    async def commit() -> pb.VolumeEnd:
+        await send_end()
+        result = (await call.receive("volume_end")).volume_end
+        await call.receive("exit")
+        return result
+
     try:
-        await call.start(Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume])
+        ready = await call.start(Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume], hold=True)
+        if overwrite and not ready.holds and "uid" in volume["metadata"]:
+            progress.warn(f"the agent of {node} is too old to keep the replaced data in the trash")
         async for chunk in archive:
             digest.update(chunk)
             if not await call.send(pb.StreamFrame(stdin=chunk)):
-                break
+                await call.receive()  # raises the reason
             progress.advance(len(chunk))
-        else:
-            await call.send(pb.StreamFrame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
-        layout: str = (await call.receive("volume_end")).volume_end.layout
-        await call.receive("exit")
-        return layout
+        if ready.holds:
+            await send_end()
+            await call.receive("volumes_ready")
+        yield commit
     finally:
         call.stream.cancel()

@@ -18,7 +18,7 @@ from unittest.mock import Mock
 import pytest
 
 from steersman.clock import SystemClock, rfc3339
-from steersman_cli.backup import catalog, restore
+from steersman_cli.backup import catalog, pruning, restore
 from steersman_cli.backup import restic as restic_module
 from steersman_cli.backup import scheduled as job
 from steersman_cli.backup.restic import PASSWORD_VARIABLES, BackupError, Restic
@@ -28,7 +28,7 @@ from tests.restic import create_repository
 
 PROGRESS = Mock()
 NOW = SystemClock().now()
-OBJECTS = b'[{"kind": "Namespace", "metadata": {"name": "kube-system", "uid": "first"}}]'
+OBJECTS = b'[{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system", "uid": "first"}}]'
 FILES = {catalog.OBJECTS: OBJECTS, "pki/ca.key": b"private", "pki/../escape": b"", catalog.STATE: b"state"}
 
 
@@ -107,7 +107,7 @@ def test_backups_that_are_truncated_or_lack_an_archive_are_neither_the_default_n
     tags = (f"time={truncated.time}", "status=Complete", "volumes=0", "size=90000")
     with catalog.writing(restic, truncated, catalog.CLUSTER_FILE, PROGRESS, *tags) as writer:
         writer.write(bytes(65536))
-    assert catalog.prune(restic, 1, NOW, dry_run=True) == []
+    assert pruning.prune(restic, 1, NOW, dry_run=True) == []
     assert catalog.open_backup(restic, "latest").manifest.id == good.id
     assert [backup.status for backup in catalog.list_backups(restic)] == ["Complete", "Damaged", "Damaged"]
 
@@ -119,7 +119,7 @@ def test_the_empty_replacement_of_a_lost_cluster_neither_prunes_nor_hides_its_ba
     lost.volumes, replacement.cluster_uid = [catalog.SavedVolume("pvc", "shop/data", "node-1", writer.part)], "second"
     for manifest in (lost, replacement):
         catalog.finish(restic, manifest, FILES, PROGRESS)
-    assert catalog.prune(restic, 1, NOW, dry_run=True) == []
+    assert pruning.prune(restic, 1, NOW, dry_run=True) == []
     with pytest.raises(BackupError, match=lost.id):
         catalog.open_backup(restic, "latest")
 
@@ -140,7 +140,7 @@ def test_damage_fails_verification_and_a_lost_file_stops_pruning(restic: Restic)
     assert "images.tar" in [damage.what for damage in catalog.verify(catalog.open_backup(restic, "latest"), PROGRESS)]
     pack.unlink()
     with pytest.raises(BackupError, match="No backup was deleted"):
-        catalog.prune(restic, 1, NOW, dry_run=False)
+        pruning.prune(restic, 1, NOW, dry_run=False)
     assert is_readable(restic, old.id)
 
 
@@ -175,7 +175,7 @@ def test_a_full_repository_can_be_read_and_pruned(restic: Restic, tmp_path: Path
         (disk / "filler").unlink()
         with pytest.raises(BackupError, match=r"no space left.*steer backup prune"):
             save(restic, 3, 1 << 20)
-        assert catalog.prune(restic, 1, NOW, dry_run=False) == [old.id]
+        assert pruning.prune(restic, 1, NOW, dry_run=False) == [old.id]
         assert is_readable(restic, save(restic, 3, 1 << 20).id)
     finally:
         subprocess.run(["umount", disk], check=True)
@@ -264,3 +264,9 @@ def check_as_the_member(repository: str) -> None:
     os.chdir(repository)
     os.setuid(65534)
     job._check_directory(Mock(data_dir="/usr", pki_dir="/usr"), Path(), Mock())
+
+
+def test_backups_with_wrong_dates_keep_their_order(restic: Restic) -> None:
+    ahead, right, behind = (save(restic, hours).id for hours in (50_000, 1, -50_000))
+    assert [backup.id for backup in catalog.list_backups(restic)] == [ahead, right, behind]
+    assert pruning.prune(restic, 2, NOW, dry_run=True) == [ahead]

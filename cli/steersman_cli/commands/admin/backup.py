@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import re
 import shlex
@@ -16,7 +17,9 @@ import msgspec
 
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
-from steersman_cli.backup import catalog
+from steersman.config import ConfigError
+from steersman.errors import ApiError
+from steersman_cli.backup import catalog, pruning
 from steersman_cli.backup import restore as restoring
 from steersman_cli.backup.claims import VolumeRestorer
 from steersman_cli.backup.create import Creator
@@ -33,6 +36,7 @@ from steersman_cli.volumes.transfer import format_size
 
 Command = TypeVar("Command", bound=Callable[..., None])
 
+CLAIMS_TIMEOUT_S: Final = 15.0  # how long `prune` waits for the cluster
 DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
 CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
 
@@ -95,6 +99,23 @@ def _check_new_name(into: str, *, of_claim: bool) -> None:
             "or digit",
             param_hint="--into",
         )
+
+
+def _current_claims(session: Session, progress: TransferProgress) -> dict[str, list[catalog.Document]]:
+    """The claims of the configured cluster under its UID, if there is such a cluster and it responds."""
+
+    async def read(client: AsyncClient) -> dict[str, list[catalog.Document]]:
+        async with asyncio.timeout(CLAIMS_TIMEOUT_S):
+            uid = (await client.get("namespaces", "kube-system"))["metadata"]["uid"]
+            return {uid: list(await client.list("persistentvolumeclaims", ""))}
+
+    try:
+        return session.run(read)
+    except ConfigError:
+        return {}
+    except (ApiError, OSError):
+        progress.warn("the cluster's claims cannot be read, so only those in its newest backup count as existing")
+        return {}
 
 
 def _warn_of_gaps(manifest: catalog.Manifest) -> None:
@@ -227,7 +248,9 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
 @click.option(
     "--to", "target", default="", metavar="NODE", help="Node for the data.  [default: each volume's own node]"
 )
-@click.option("--overwrite", is_flag=True, help="Replace the data that volumes have now. Their pods must be stopped.")
+@click.option(
+    "--overwrite", is_flag=True, help="Replace the volumes' data, which goes to the trash. Their pods must be stopped."
+)
 @repository_options
 @click.pass_obj
 @on_interrupt(
@@ -317,9 +340,12 @@ def restore(
 @click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
 @click.option("--dry-run", is_flag=True, help="Only print the backups that would be deleted.")
 @repository_options
+@click.pass_obj
 @on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
-def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
+def prune(session: Session, /, keep: int, dry_run: bool, output: str, **repository: Any) -> None:
     """Delete old backups and free their space. This needs no cluster.
+
+    The last copy of a claim that still exists or is being restored is always kept.
 
     \b
     Examples:
@@ -327,7 +353,9 @@ def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
     """
     with open_repository(**repository) as (restic, progress):
         progress.begin(f"pruning {restic.display_name}")
-        deleted = catalog.prune(restic, keep, SystemClock().now(), dry_run=dry_run)
+        deleted = pruning.prune(
+            restic, keep, SystemClock().now(), dry_run=dry_run, claims=_current_claims(session, progress)
+        )
     if output == "json":
         print_json({"deleted": deleted, "dryRun": dry_run})
         return

@@ -7,16 +7,24 @@ from typing import Any
 
 import pytest
 
-from steersman_cli.backup import catalog
+from steersman_cli.backup import catalog, pruning
 from steersman_cli.backup.restic import BackupError
 
 NOW = dt.datetime(2026, 1, 20, tzinfo=dt.UTC)
 
 
-def backup(day: int, status: str = "Complete", cluster: str = "prod") -> list[dict[str, Any]]:
+def backup(
+    day: int, status: str = "Complete", cluster: str = "prod", saved: str = "pvc-1", *more: str
+) -> list[dict[str, Any]]:
     """The restic snapshots of a backup. Without a status it was interrupted."""
-    time, tags = f"2026-01-{day:02d}T00:00:00Z", ["steersman", f"backup=202601{day:02d}-000000-{cluster}"]
-    volume = {"id": f"{day}-{cluster}-volume", "hostname": cluster, "time": time, "tags": tags}
+    time, tags = f"2026-01-{day:02d}T00:00:00Z", ["steersman", f"backup=202601{day:02d}-000000-{cluster}", *more]
+    volume = {
+        "id": f"{day}-{cluster}-volume",
+        "hostname": cluster,
+        "time": time,
+        "tags": tags,
+        "paths": [f"/{saved}.tar"],
+    }
     last = volume | {
         "id": f"{day}-{cluster}",
         "tags": [*tags, f"time={time}", f"status={status}", "volumes=1", "size=1"],
@@ -26,7 +34,7 @@ def backup(day: int, status: str = "Complete", cluster: str = "prod") -> list[di
 
 def expired(keep: int, *backups: list[dict[str, Any]]) -> set[str]:
     stored = [snapshot for snapshots in backups for snapshot in snapshots]
-    doomed = catalog.expired(stored, catalog.summaries(stored), keep, NOW)
+    doomed = pruning.expired(stored, catalog.summaries(stored), keep, NOW)
     return {snapshot for snapshots in doomed.values() for snapshot in snapshots}
 
 
@@ -62,3 +70,17 @@ def test_the_latest_backup_is_a_finished_one_and_is_not_guessed_among_clusters()
     assert catalog.select(catalog.summaries([*backup(2), *backup(1), *backup(3, "")]), "latest").snapshot == "2-prod"
     with pytest.raises(BackupError, match="clusters prod, test"):
         catalog.select(catalog.summaries([*backup(1), *backup(2, cluster="test")]), "latest")
+
+
+def test_a_claim_that_always_fails_does_not_fill_the_repository() -> None:
+    partial = [backup(day, "Partial", "prod", saved, catalog.LACKS_ONLY_VOLUMES) for day, saved in enumerate("abbb", 2)]
+    assert expired(2, backup(1), *partial) == {"3-prod", "3-prod-volume"}
+
+
+@pytest.mark.parametrize(("volume", "day"), [("pvc-1", 1), ("pvc-unsaved", 2)])
+def test_a_claim_needs_the_last_copy_of_its_volume_or_else_of_its_name(volume: str, day: int) -> None:
+    stored = [s for n in (1, 2) for s in backup(n, "Complete", "prod", f"pvc-{n}", "claim=shop/data")] + backup(
+        3, saved="x"
+    )
+    claim = {"metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": volume}}
+    assert list(pruning.last_copies(stored, catalog.summaries(stored), [claim])) == [f"2026010{day}-000000-prod"]

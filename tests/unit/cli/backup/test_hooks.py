@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -10,7 +11,7 @@ import pytest
 from steersman import streams
 from steersman.errors import ApiError
 from steersman.types import Pod
-from steersman_cli.backup.hooks import Hooks
+from steersman_cli.backup.hooks import Budget, Hook, Hooks
 from steersman_cli.backup.restic import BackupError
 
 
@@ -28,12 +29,13 @@ async def test_post_hooks_run_once_for_every_pod_that_was_reached_when_a_pre_hoo
 ) -> None:
     ran = []
 
-    async def run(_client: Any, name: str, command: list[str], **_where: str) -> streams.Completed:
+    async def run(_client: Any, hook: Hook) -> streams.Completed:
+        name, command = hook.pod.name, hook.command
         ran.append(f"{name} {command[0]}")
         return streams.Completed(int(command == ["fail"]), b"", b"locked")
 
-    monkeypatch.setattr(streams, "run", run)
-    hooks = Hooks(None, [pod("a", "fail", on_error="Continue"), pod("b", '["fail"]'), pod("c", "lock")])
+    monkeypatch.setattr("steersman_cli.backup.hooks._execute", run)
+    hooks = Hooks(None, [pod("a", "fail", on_error="Continue"), pod("b", '["fail"]'), pod("c", "lock")], Budget())
     with pytest.raises(BackupError, match="pod shop/b exited with 1: locked"):
         await hooks.before()
     await hooks.after()
@@ -45,17 +47,36 @@ async def test_post_hooks_run_once_for_every_pod_that_was_reached_when_a_pre_hoo
 async def test_a_post_hook_waits_for_an_agent_that_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
     done = streams.Completed(0, b"", b"")
     run = AsyncMock(side_effect=[done, ApiError("ServiceUnavailable", "the node is not connected"), done])
-    monkeypatch.setattr(streams, "run", run)
+    monkeypatch.setattr("steersman_cli.backup.hooks._execute", run)
     monkeypatch.setattr("steersman_cli.backup.hooks.RETRY_S", 0)
-    hooks = Hooks(None, [pod("a", "lock")])
+    hooks = Hooks(None, [pod("a", "lock")], Budget())
     await hooks.before()
     await hooks.after()
     assert (run.call_count, hooks.errors) == (3, [])
 
 
 @pytest.mark.parametrize(
-    "invalid", [{"pre": "[sync"}, {"pre": "[1]"}, {"pre": "x", "timeout": "soon"}, {"pre": "x", "on_error": "no"}]
+    "invalid",
+    [
+        {"pre": "[sync"},
+        {"pre": "[1]"},
+        {"pre": "[" * 100_000},
+        {"pre": r'["\udc00"]'},
+        {"pre": "x", "timeout": "1" * 5000 + "h"},
+        {"pre": "x", "timeout": "soon"},
+        {"pre": "x", "on_error": "no"},
+    ],
 )
 def test_an_invalid_annotation_is_named(invalid: dict[str, str]) -> None:
     with pytest.raises(BackupError, match=r"annotation pre\.hook\.backup\.velero\.io/\S+ of pod shop/a must be"):
-        Hooks(None, [pod("a", **invalid)])
+        Hooks(None, [pod("a", **invalid)], Budget())
+
+
+async def test_the_hooks_of_a_namespace_cannot_delay_a_backup_beyond_their_budget(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("steersman_cli.backup.hooks._execute", lambda *_: asyncio.Event().wait())
+    budget = Budget(0.01)
+    for message in ("had left", "used up their time"):
+        with pytest.raises(BackupError, match=message):
+            await Hooks(None, [pod("a", "hang", timeout="9999h")], budget).before()

@@ -45,7 +45,7 @@ def test_what_cannot_be_covered_is_named_and_what_cannot_be_reached_fails() -> N
         "volumes": [{"name": "v", "hostPath": {"path": "/srv"}}],
         "containers": [{"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}],
     }
-    cache = document("PersistentVolumeClaim", "cache")
+    cache = document("PersistentVolumeClaim", "cache", spec={})
     cache["metadata"]["annotations"] = {"steersman.io/backup": "false"}
     volumes = (volume("disk", csi={"driver": "ebs"}), volume("cache"), volume("off", "b"), volume("lost", "gone"))
     selection = select_volumes([node("a"), node("b", "Unknown"), *volumes, cache, pod("p", **host_path)])
@@ -60,3 +60,13 @@ def test_what_cannot_be_covered_is_named_and_what_cannot_be_reached_fails() -> N
         ("claim shop/off", "b is not Ready"),
         ("claim shop/lost", "its data is mi"),
     ]
+
+
+def test_a_claim_that_should_have_data_but_has_no_volume_fails() -> None:
+    phases = {"restoring": "Pending", "lost": "Lost", "static": "Pending"}
+    claims = [
+        document("PersistentVolumeClaim", name, spec={"volumeName": "v"}, status={"phase": phase})
+        for name, phase in phases.items()
+    ]
+    claims[0]["metadata"]["annotations"] = {"steersman.io/restoring": "earlier"}
+    assert [entry.what for entry in select_volumes(claims).failed] == ["claim shop/restoring", "claim shop/lost"]

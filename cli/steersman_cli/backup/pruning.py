@@ -1,0 +1,147 @@
+"""Deletes old backups by count, but never the last copy of a claim that still exists or is being restored."""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from steersman.clock import rfc3339
+from steersman_cli.backup import catalog
+from steersman_cli.backup.catalog import COMPLETE, DAMAGED, ID_TIME, PARTIAL, Document, Summary, tags_of
+from steersman_cli.backup.restic import BackupError, LockedError, NoSpaceError, Restic
+from steersman_cli.backup.selection import claim_key, of_kind
+from steersman_common.volumedata import awaited_backup
+
+ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
+MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
+FORGET_BATCH: Final = 400  # maximum number of snapshots in one `restic forget` command
+
+
+def expired(
+    restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, now: dt.datetime
+) -> dict[str, list[str]]:
+    """Return the backups to delete, each with the IDs of its restic snapshots.
+
+    Each cluster keeps its newest `keep` complete backups, and all backups since the oldest of them. Failed backups and
+    backups dated in the future do not count towards `keep`, so they cannot displace good backups.
+    """
+    kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set(_superseded(restic_snapshots, backups, keep))
+    for backup in reversed(backups):
+        cluster = (backup.cluster, backup.cluster_uid)
+        if kept[cluster] == keep:
+            expired_ids.add(backup.id)
+        elif backup.status == COMPLETE and backup.time <= rfc3339(now + MAX_CLOCK_SKEW):
+            kept[cluster] += 1
+            if kept[cluster] == keep:
+                oldest_kept[cluster] = oldest_kept[backup.cluster, ""] = backup.id  # "": for snapshots without a UID
+    listed, abandoned = {backup.id for backup in backups}, (now - ABANDONED_AFTER).strftime(ID_TIME)
+    expired_ids |= {
+        b.id for b in backups if b.status == DAMAGED and b.id < oldest_kept.get((b.cluster, b.cluster_uid), "")
+    }
+    result: dict[str, list[str]] = {}
+    for snapshot in restic_snapshots:
+        tags = tags_of(snapshot)
+        backup_id, cluster = tags.get("backup", ""), (snapshot["hostname"], tags.get("cluster-uid", ""))
+        # An unfinished backup is deleted once it is abandoned, or older than the oldest kept backup. IDs sort by time.
+        is_leftover = backup_id not in listed and "" < backup_id < max(abandoned, oldest_kept.get(cluster, ""))
+        if backup_id in expired_ids or is_leftover:
+            result.setdefault(backup_id, []).append(snapshot["id"])
+    return result
+
+
+def _contents(restic_snapshots: Sequence[Document]) -> dict[str, set[str]]:
+    """By backup ID: the names of its archives, and the claims whose data they hold."""
+    contents = defaultdict[str, set[str]](set)
+    for snapshot in restic_snapshots:
+        tags = tags_of(snapshot)
+        backup_id = tags.get("backup", "")
+        contents[backup_id] |= {*catalog.archives_of([snapshot], backup_id), tags.get("claim", "")}
+    return contents
+
+
+def _superseded(restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int) -> Iterator[str]:
+    """The partial backups whose contents are all in `keep` newer partial backups.
+
+    Otherwise one claim that always fails would fill the repository.
+    """
+    contents = _contents(restic_snapshots)
+    tagged = {snapshot["id"] for snapshot in restic_snapshots if catalog.LACKS_ONLY_VOLUMES in snapshot["tags"]}
+    newer = defaultdict[tuple[str, str], list[set[str]]](list)
+    for backup in reversed(backups):
+        if backup.status == PARTIAL and backup.snapshot in tagged:
+            of_cluster = newer[backup.cluster, backup.cluster_uid]
+            if sum(contents[backup.id] <= other for other in of_cluster) >= keep:
+                yield backup.id
+            of_cluster.append(contents[backup.id])
+
+
+def last_copies(
+    restic_snapshots: Sequence[Document], backups: Sequence[Summary], claims: Sequence[Document]
+) -> dict[str, str]:
+    """Return the IDs of the backups that a cluster's claims need, each with the reason."""
+    contents, needed = _contents(restic_snapshots), {}
+    for claim in claims:
+        key = claim_key(claim)
+        # A claim that was restored or created again has another volume than in its last backup.
+        names = (f"{claim['spec'].get('volumeName')}.tar", key)
+        if newest := next((b.id for name in names for b in reversed(backups) if name in contents[b.id]), None):
+            needed[newest] = f"it has the last copy of claim {key}"
+        if awaited := awaited_backup(claim):
+            needed[awaited] = f"claim {key} is being restored from it"
+    return needed
+
+
+def _check_before_deleting(restic: Restic) -> None:
+    """Raise BackupError if the repository is damaged, because then only the old backups may be restorable."""
+    try:
+        restic.run("check")
+    except (LockedError, NoSpaceError):
+        raise
+    except BackupError as error:
+        raise BackupError(f"{error}. No backup was deleted. `steer backup verify ID` shows which are intact") from None
+
+
+def prune(
+    restic: Restic,
+    keep: int,
+    now: dt.datetime,
+    *,
+    dry_run: bool,
+    claims: Mapping[str, Sequence[Document]] | None = None,
+) -> list[str]:
+    """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
+
+    A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID.
+    """
+    restic_snapshots, backups = catalog.inventory(restic)
+    backups = [catalog.inspected(restic, backup, restic_snapshots) for backup in backups]
+    for backup in backups:
+        if backup.status == DAMAGED:
+            restic.warn(f"backup {backup.id} is damaged, and does not count towards the {keep} to keep")
+    doomed = expired(restic_snapshots, backups, keep, now)
+    clusters = defaultdict[tuple[str, str], list[Summary]](list)
+    for backup in backups:
+        if backup.status != DAMAGED:
+            clusters[backup.cluster, backup.cluster_uid].append(backup)
+    for (_, uid), intact in clusters.items() if doomed else ():
+        saved = of_kind(catalog.open_listed(restic, intact[-1], restic_snapshots).objects, "PersistentVolumeClaim")
+        for backup_id, reason in last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())]).items():
+            if doomed.pop(backup_id, None):
+                restic.warn(f"backup {backup_id} is kept, because {reason}")
+    if dry_run:
+        return sorted(doomed)
+    if doomed:
+        _check_before_deleting(restic)
+    # Manifests first: if this is interrupted, no listed backup lacks its archives.
+    manifests = [backup.snapshot for backup in backups if backup.id in doomed]
+    archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]
+    for group in (manifests, archives):
+        for start in range(0, len(group), FORGET_BATCH):
+            restic.run("forget", *group[start : start + FORGET_BATCH])
+    try:
+        restic.run("prune")  # also if nothing has expired: an interrupted backup or prune leaves unused data
+    except NoSpaceError:
+        restic.run("prune", "--max-repack-size=0")  # deletes only the files that are completely unused
+    return sorted(doomed)
