@@ -10,14 +10,16 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Pod
 from steersman_cli.compose import _binds, _states
+from steersman_cli.compose._claims import MANAGED_BY, Claims, is_implicit, project_of, volumes_of
 from steersman_cli.compose._states import POLL_S, STOPPED, Service
 from steersman_cli.compose.convert import PROJECT, SERVICE
 from steersman_cli.compose.project import Project
+from steersman_common.references import claim_names
+from steersman_common.shell import shell_command
 
 Document = dict[str, Any]
 
-MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that a project created
-MANAGER_NAME: Final = "steer-compose"
+MANAGER_NAME: Final = "steer-compose"  # the label MANAGED_BY of a namespace that a project created
 IN_EVERY_NAMESPACE: Final = frozenset(("serviceaccount/default", "configmap/kube-root-ca.crt"))
 VOLUMES: Final = "persistentvolumeclaims"
 REPLICAS: Final = "compose.steersman.io/replicas"  # annotation of a stopped Deployment: the replicas to restore
@@ -37,6 +39,10 @@ class Remover:
 
     async def services(self) -> dict[str, Service]:
         return await _states.services(self._client, self._namespace, self._project)
+
+    async def claims(self) -> Claims:
+        mounted = claims_of(service.workload for service in (await self.services()).values())
+        return Claims(self._project, (await self._client.list(VOLUMES, self._namespace)).items, mounted)
 
     async def delete(self, kind: str, name: str, *, wait: bool = False, grace: int | None = None) -> None:
         """Delete an object if it exists. With `wait`, return when it and its pods are gone."""
@@ -123,30 +129,63 @@ class Remover:
         """Remove services, and with `whole` the project's shared objects. Return whether a service or claim was
         deleted.
         """
+        known = await self.claims()
         removed = await self.remove(names, project, grace)
         for container in await _states.containers(self._client, self._namespace, self._project):
             if whole and container.is_one_off:
                 await self.delete("pods", container.pod.name, wait=True)
         remaining = list((await self.services()).values())
-        in_use, released = (
-            claims_of(service.workload for service in remaining),
-            claims_of(service.workload for service in removed),
-        )
-        deleted = False
-        for claim in await self.objects(VOLUMES):
-            name, annotations = claim["metadata"]["name"], claim["metadata"].get("annotations", {})
-            # Docker never deletes the directory of a bind mount, and never reuses a removed container's anonymous volume.
-            deletable = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
-            if deletable and name not in in_use and (whole or name in released):
-                await self.delete(VOLUMES, name, wait=_binds.DISPOSABLE in annotations)
-                self._say(f"persistentvolumeclaim/{name} removed")
-                deleted = True
+        released = claims_of(service.workload for service in removed)
+        candidates = {name for name in known.existing if whole or name in released}
+        candidates -= claims_of(service.workload for service in remaining)
+        deleted = await self._delete_claims(known, candidates, project, volumes=volumes)
         if whole and not remaining:
             for kind in ("services", "networkpolicies", "configmaps", "secrets"):
                 for document in await self.objects(kind):
                     await self.delete(kind, document["metadata"]["name"])
             await self._drop_namespace()
         return bool(removed) or deleted
+
+    async def _delete_claims(
+        self, known: Claims, candidates: Collection[str], project: Project | None, *, volumes: bool
+    ) -> bool:
+        """Delete those of the candidates that belong to this project alone. Return whether there were any."""
+        declared = (project.document.get("volumes") or {}) if project else {}
+        in_file = {known.of_volume(key, volume) for key, volume in declared.items()}
+        deleted = False
+        for name in sorted(set(candidates) - external_claims(known, project)):
+            claim = known.existing[name]
+            annotations, is_own = claim["metadata"].get("annotations", {}), project_of(claim) == self._project
+            # Docker never deletes the directory of a bind mount, and never reuses a removed container's anonymous volume.
+            deletable = (volumes and _binds.BIND_SOURCE not in annotations) or _binds.DISPOSABLE in annotations
+            if not deletable or not (is_own or name in in_file):
+                continue
+            if not is_own:
+                reason = "this project did not create it"
+            elif project and name not in in_file and not is_implicit(claim):
+                reason = "no enabled service in the file mounts it"
+            else:
+                reason = await self._other_use(claim)
+            if reason:
+                command = shell_command("steer delete pvc {}", name, namespace=self._namespace)
+                self._say(f"Warning: the claim {name} was kept, because {reason}. `{command}` deletes it")
+            else:
+                await self.delete(VOLUMES, name, wait=True)
+                self._say(f"persistentvolumeclaim/{name} removed")
+                deleted = True
+        return deleted
+
+    async def _other_use(self, claim: Document) -> str:
+        """Say who else needs a claim, or return ""."""
+        name = claim["metadata"]["name"]
+        for kind in _states.WORKLOADS:
+            for workload in await self._client.list(kind, self._namespace):
+                if name in claims_of([workload]):
+                    return f"{workload['kind'].lower()}/{workload['metadata']['name']} uses it"
+        for pod in await self._client.list(Pod, self._namespace):
+            if name in claim_names(pod) and not pod.deleting:
+                return f"pod/{pod.name} uses it"
+        return "another project shares it" if len(volumes_of(claim)) > 1 else ""
 
     async def _drop_namespace(self) -> None:
         """Delete the namespace if Compose created it and it has no claims or pods left."""
@@ -163,7 +202,7 @@ class Remover:
         claims = [claim for claim in claims if "deletionTimestamp" not in claim]
         binds = [claim["name"] for claim in claims if _binds.BIND_SOURCE in claim.get("annotations", {})]
         if volume_claims := [claim["name"] for claim in claims if claim["name"] not in binds]:
-            self._say(f"volumes were kept: {', '.join(volume_claims)}; `down --volumes` deletes them")
+            self._say(f"volumes were kept: {', '.join(volume_claims)}; `down --volumes` deletes the project's own")
         if binds:
             self._say(
                 f"the data of bind mounts was kept; `steer -n {self._namespace} delete pvc {' '.join(binds)}` deletes it"
@@ -197,6 +236,11 @@ class Remover:
                     if not metadata.get("ownerReferences") and "deletionTimestamp" not in metadata:
                         names.add(f"{kind.kind.lower()}/{metadata['name']}")
         return sorted(names - IN_EVERY_NAMESPACE)
+
+
+def external_claims(known: Claims, project: Project | None) -> set[str]:
+    declared = (project.document.get("volumes") or {}) if project else {}
+    return {known.of_volume(key, volume) for key, volume in declared.items() if (volume or {}).get("external")}
 
 
 def claims_of(workloads: Iterable[Document]) -> set[str]:

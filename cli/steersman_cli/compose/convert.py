@@ -21,6 +21,8 @@ from typing import Any, Final
 
 from steersman.deprecation import renamed_names
 from steersman_cli.compose import _binds, _colocation, _pods, networking, scheduling
+from steersman_cli.compose._claims import PROJECT as PROJECT  # noqa: PLC0414 - a released name here
+from steersman_cli.compose._claims import Claims
 from steersman_cli.compose.containers import container, seconds
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import Project, ProjectError
@@ -29,7 +31,6 @@ from steersman_common.annotations import DNS_ALIASES
 
 Document = dict[str, Any]
 
-PROJECT: Final = "compose.steersman.io/project"  # label of every object of a project
 SERVICE: Final = "compose.steersman.io/service"
 IMAGE_DIGEST_ANNOTATION: Final = "compose.steersman.io/image"  # on a pod: its image's digest in the cluster's registry
 # Annotation of a pod: the hash of its template, configs and secrets.
@@ -143,6 +144,7 @@ def convert(
     namespace: str = "",
     built: dict[str, str] | None = None,
     claims: Mapping[str, str] | None = None,
+    known: Claims | None = None,
 ) -> Conversion:
     """Convert a project to Kubernetes objects. Nothing is changed on this machine.
 
@@ -152,6 +154,7 @@ def convert(
         namespace: the objects' namespace. The default is named after the project.
         built: the digests of the images in the cluster's registry, by service.
         claims: the namespace's existing claims, each with its node or "".
+        known: decides which claim each volume gets. By default, each is named after its key.
 
     Raises:
         OSError: the file of a config or secret cannot be read.
@@ -161,7 +164,8 @@ def convert(
     namespace, claims = namespace or object_name(project.name), claims or {}
     labelled = partial(_project_object, project.name, namespace)
     directory = project.files[0].absolute().parent if project.files else None
-    storage = Storage(project.document, labelled, local=local, directory=directory, existing=claims)
+    known = known or Claims(project.name)
+    storage = Storage(project.document, labelled, local=local, directory=directory, existing=claims, known=known)
     storage.claims()
     storage.files()
     persistent = {claim["metadata"]["name"] for claim in storage.objects if claim["kind"] == "PersistentVolumeClaim"}

@@ -14,7 +14,8 @@ from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
 from steersman.types import Job, Pod  # noqa: F401 - released names of this module
 from steersman_cli.compose import _binds, _legacy, _removal, _states, networking
-from steersman_cli.compose._removal import MANAGED_BY, MANAGER_NAME, VOLUMES
+from steersman_cli.compose._claims import MANAGED_BY, project_of
+from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES
 from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion  # noqa: F401 - SERVICE is a released name here
 from steersman_cli.compose.project import Project
@@ -96,7 +97,9 @@ class ProjectRunner:
                     f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
                     "Add `restart: unless-stopped` to keep restarting it"
                 )
+        await self._check_owners([*conversion.shared, *(item for name in order for item in conversion.services[name])])
         await self._ensure_namespace()
+        await self._release_external_claims(project)
         await self._join_shared_networks(project)
         await self._handle_orphans(existing.keys() - project.all_services.keys(), remove=options.remove_orphans)
         if options.renew_anonymous_volumes:
@@ -131,6 +134,26 @@ class ProjectRunner:
                 existing = await self._remover.services()
             if options.wait:
                 await self._wait({name: _COMPLETED if _is_awaited(project, name) else _HEALTHY for name in order})
+
+    async def _check_owners(self, documents: Sequence[Document]) -> None:
+        """Raises StartError if applying the documents would overwrite an object of another project."""
+        new = {(document["kind"], document["metadata"]["name"]): document for document in documents}
+        for kind in KINDS:
+            others = await self._client.list(kind, self._namespace, labels=PROJECT)
+            for other in (other for other in others.items if project_of(other) != self._project):
+                own = new.get((other["kind"], name := other["metadata"]["name"]))
+                if own and any(own.get(field) != other.get(field) for field in ("spec", "data", "binaryData")):
+                    raise StartError(
+                        f"{other['kind'].lower()}/{name} belongs to the project {project_of(other)}, so nothing was "
+                        "changed. Rename it in one of the projects, or choose another namespace with -n"
+                    )
+
+    async def _release_external_claims(self, project: Project) -> None:
+        """Give up the claims that are now external, so that no `down` deletes them, whichever file it reads."""
+        known = await self._remover.claims()
+        for name in _removal.external_claims(known, project) & known.existing.keys():
+            if project_of(known.existing[name]) == self._project:
+                await self._client.patch(VOLUMES, name, {"metadata": {"labels": {PROJECT: None}}}, self._namespace)
 
     async def _keeps_legacy(
         self, conversion: Conversion, project: Project, name: str, old: _states.Service, options: UpOptions

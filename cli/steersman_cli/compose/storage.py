@@ -12,6 +12,8 @@ from typing import Any, Final
 
 from steersman.deprecation import renamed_names
 from steersman_cli.compose import _binds, _drivers
+from steersman_cli.compose._claims import Claims, dotted_name
+from steersman_cli.compose._claims import object_name as object_name  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import ProjectError
 from steersman_cli.compose.scheduling import replicas
@@ -57,6 +59,7 @@ class Storage:
         labelled: builds an object of the project from an API version, a kind and a name.
         directory: the project's directory.
         existing: the claims that the namespace already has.
+        known: decides which claim each volume gets.
     """
 
     def __init__(
@@ -67,7 +70,9 @@ class Storage:
         local: bool,
         directory: Path | None = None,
         existing: Collection[str] = (),
+        known: Claims | None = None,
     ) -> None:
+        self._known = known or Claims(project.get("name", ""))
         self._directory = directory or Path.cwd()
         self._bind_claims: dict[str, str] = {}  # by source directory
         self._project = project
@@ -78,7 +83,7 @@ class Storage:
         self._driver_mounts: dict[str, Document] = {}  # named volumes that need no claim, as mounts without a target
         for key, volume in (project.get("volumes") or {}).items():
             self.notes.append(Notes(key, section="volumes"))
-            if mount := _drivers.mount_of(volume or {}, self.notes[-1], object_name(key), existing):
+            if mount := _drivers.mount_of(volume or {}, self.notes[-1], self.claim_of(key), existing):
                 self._driver_mounts[key] = mount
 
     # --- the project's objects ---
@@ -87,8 +92,12 @@ class Storage:
         """Add a claim for each named volume that is not external, and for each data directory that nodes cannot access."""
         for key, volume in (self._project.get("volumes") or {}).items():
             if not (volume or {}).get("external") and key not in self._driver_mounts:
-                options = (volume or {}).get("driver_opts") or {}
-                self._claim(object_name(key), str(options.get("size") or DEFAULT_CLAIM_SIZE))
+                size = str(((volume or {}).get("driver_opts") or {}).get("size") or DEFAULT_CLAIM_SIZE)
+                name = self._known.volume_name(key, volume)
+                self._claim(name, object_name(key), {}, size)
+                if warning := self._known.warning(name, object_name(key)):
+                    self.notes.append(Notes(key, section="volumes"))
+                    self.notes[-1].change(warning)
         if self._local:
             return
         for name, service in (self._project.get("services") or {}).items():
@@ -96,18 +105,22 @@ class Storage:
                 if mount["type"] == "bind" and not _is_global(service) and _binds.holds_data(mount):
                     self._claim_for_bind(mount["source"])
 
-    def _claim(self, name: str, size: str = DEFAULT_CLAIM_SIZE) -> Document:
+    def _claim(self, volume: str, preferred: str, annotations: Document, size: str = DEFAULT_CLAIM_SIZE) -> str:
+        """Add the claim of a volume, and return its name."""
+        name = self._known.choose(volume, preferred)
         claim = self._labelled("v1", "PersistentVolumeClaim", name)
-        claim["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
-        if all(other["metadata"]["name"] != name or other["kind"] != claim["kind"] for other in self.objects):
+        is_new = all(other["metadata"]["name"] != name or other["kind"] != claim["kind"] for other in self.objects)
+        if is_new and not self._known.is_handmade(name):
+            self._known.complete(claim, volume, size)
+            claim["metadata"]["annotations"] |= annotations
             self.objects.append(claim)
-        return claim
+        return name
 
     def _claim_for_bind(self, source: str) -> None:
-        if source not in self._bind_claims:
-            portable = _binds.portable_source(source, self._directory)
-            name = self._bind_claims[source] = _unique_name("bind", portable)
-            self._claim(name)["metadata"]["annotations"] = {_binds.BIND_SOURCE: portable}
+        portable = _binds.portable_source(source, self._directory)
+        name = _unique_name("bind", portable)
+        volume = name if portable == source else self._known.volume_name(name)  # each project has its own ./data
+        self._bind_claims[source] = self._claim(volume, name, {_binds.BIND_SOURCE: portable})
 
     def files(self) -> None:
         """Add a ConfigMap for each config and a Secret for each secret. Raises OSError."""
@@ -178,8 +191,7 @@ class Storage:
 
     def claim_of(self, volume: str) -> str:
         """The claim of a named volume."""
-        declared = (self._project.get("volumes") or {}).get(volume) or {}
-        return _external_name(declared) or object_name(volume)
+        return self._known.of_volume(volume, (self._project.get("volumes") or {}).get(volume))
 
     def _volume(self, pod: PodStorage, owner: str, number: int, mount: Document, notes: Notes) -> None:
         target, settings = mount["target"], mount.get("volume") or {}
@@ -196,12 +208,10 @@ class Storage:
                 f"with several replicas, the anonymous volume {target} is emptied when its pod is replaced", "volumes"
             )
         else:  # Docker hands an anonymous volume on to the container that replaces the old one
-            claim = _unique_name(owner, target)
+            name = _unique_name(owner, target)
             disposable = {} if _binds.is_data_path(target) else {_binds.DISPOSABLE: "true"}
-            self._claim(claim)["metadata"]["annotations"] = {
-                _binds.ANONYMOUS: target,
-                _binds.ANONYMOUS_OF: owner,
-            } | disposable
+            annotations = {_binds.ANONYMOUS: target, _binds.ANONYMOUS_OF: owner} | disposable
+            claim = self._claim(self._known.volume_name(name), name, annotations)
             pod.add(f"volume-{number}", {"persistentVolumeClaim": {"claimName": claim}}, target, **options)
 
     def _bind(self, pod: PodStorage, name: str, service: Document, mount: Document, notes: Notes) -> None:
@@ -271,8 +281,8 @@ def _tmpfs(pod: PodStorage, target: str, options: list[str], notes: Notes) -> No
 
 
 def _external_name(declared: Document) -> str:
-    """The name of the existing object that an external volume, config or secret stands for; "" for others."""
-    return ".".join(map(object_name, declared["name"].split("."))) if declared.get("external") else ""
+    """The name of the existing object that an external config or secret stands for; "" for others."""
+    return dotted_name(declared["name"]) if declared.get("external") else ""
 
 
 def _is_global(service: Document) -> bool:
@@ -302,12 +312,6 @@ def _data(kind: str, data: bytes) -> Document:
         return {"data": {FILE_KEY: data.decode()}}
     except UnicodeDecodeError:
         return {"binaryData": {FILE_KEY: encoded}}
-
-
-def object_name(text: str) -> str:
-    """A Compose name as a Kubernetes name: my_data becomes my-data."""
-    name = "".join(letter if letter.isascii() and letter.isalnum() else "-" for letter in text.lower()).strip("-")
-    return name[:63].rstrip("-") or "x"
 
 
 __getattr__ = renamed_names(__name__, SMALL="MAX_COPIED_FILE_BYTES", SIZE="DEFAULT_CLAIM_SIZE", FILE="FILE_KEY")

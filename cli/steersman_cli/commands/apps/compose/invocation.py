@@ -18,6 +18,7 @@ from steersman.kubeconfig import server_of
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_cli.compose import _states
 from steersman_cli.compose import project as projects
+from steersman_cli.compose._claims import Claims
 from steersman_cli.compose._removal import Remover
 from steersman_cli.compose.builds import digests
 from steersman_cli.compose.convert import Conversion, convert
@@ -105,7 +106,10 @@ class Invocation:
     def converted(self, project: Project, services: Sequence[str]) -> Conversion:
         """Convert a project for the cluster's current state, and warn where `services` will behave differently from Docker."""
         built, claims = digests(project, self.cluster), self.run(self._claims)
-        return converted(project, services, local=self.is_local, namespace=self.namespace, built=built, claims=claims)
+        known = self.run(lambda client: self.remover(client).claims())
+        return converted(
+            project, services, local=self.is_local, namespace=self.namespace, built=built, claims=claims, known=known
+        )
 
     async def _claims(self, client: AsyncClient) -> dict[str, str]:
         """The namespace's claims, each with the node that has its data, or ""."""
@@ -153,13 +157,14 @@ def converted(
     namespace: str,
     built: dict[str, str] | None = None,
     claims: dict[str, str] | None = None,
+    known: Claims | None = None,
 ) -> Conversion:
     """Convert a project, and warn about Compose keys that behave differently from Docker.
 
     Keys of services outside `services` get no warning.
     """
     try:
-        conversion = convert(project, local=local, namespace=namespace, built=built, claims=claims)
+        conversion = convert(project, local=local, namespace=namespace, built=built, claims=claims, known=known)
     except OSError as error:
         raise click.ClickException(f"{error.filename}: {error.strerror}") from None
     except ProjectError as error:
