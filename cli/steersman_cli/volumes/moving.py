@@ -18,11 +18,12 @@ from collections.abc import AsyncIterator, Sequence
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.types import Node
-from steersman_cli.volumes import placement, recovery, replacement, transfer
+from steersman_cli.volumes import placement, recovery, replacement, transfer, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, TERMINATING, Volume, compare, list_volumes
 from steersman_cli.volumes.recovery import VOLUMES, Document, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
+from steersman_common import volumedata
 
 
 def check_movable(volume: Volume) -> None:
@@ -35,7 +36,7 @@ def check_movable(volume: Volume) -> None:
         )
     if volume.status == TERMINATING:
         raise VolumeError(f"{volume.name} is being deleted")
-    if not placement.is_provisioned(volume.document):
+    if not volumedata.is_provisioned(volume.document):
         raise VolumeError(f"{volume.name} was not provisioned by the cluster: copy {volume.path} by hand")
     if not volume.node:
         raise VolumeError(f"{volume.name} is on shared storage, which all nodes can use")
@@ -49,7 +50,7 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
         try:
             layout = await _copy(client, volume, target.name, progress)
         except transfer.NoDataError:
-            if local.LAYOUT in _annotations(volume.document):
+            if volumedata.volume_state(volume.document) != volumedata.State.EMPTY:
                 raise
             layout = ""  # the volume was never used
         except transfer.DataExistsError as error:
@@ -121,7 +122,12 @@ async def _own_copy(client: AsyncClient, volume: Volume, node: str) -> None:
 
 
 async def _delete_original(client: AsyncClient, volume: Volume, origin: str, progress: Progress) -> None:
+    """Delete the old copy, once the claim has the new one."""
     node, _, uid = origin.partition("/")
+    moved, (namespace, _, name) = await client.get(VOLUMES, volume.name), volume.claim.partition("/")
+    claim = await recovery.get_or_none(client, recovery.CLAIMS, name, namespace) if name else None
+    if claim and volumedata.belongs_to(moved, claim):
+        await verification.verify(client, namespace, name, volumedata.data_id(moved))
     try:
         await _delete_copy(client, volume, node, uid, progress)
     except VolumeError as error:

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
-from typing import Any
+from functools import partial
+from typing import Any, Final
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 from steersman_cli.volumes import recovery
 from steersman_cli.volumes.listing import MISSING, Volume
-from steersman_cli.volumes.recovery import VOLUMES, VolumeError
+from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress
 from steersman_common import localvolumes as local
 from steersman_common.references import claim_names
+from steersman_common.savedobjects import controller_of, display_name, is_ephemeral_claim
+from steersman_common.shell import shell_command
 
 Document = dict[str, Any]
+
+RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 
 
 def is_provisioned(volume: Document) -> bool:
@@ -54,10 +60,33 @@ async def _pods_using(client: AsyncClient, volume: Volume) -> list[Pod]:
 async def check_unused(client: AsyncClient, volume: Volume) -> None:
     """Raises VolumeError if a pod uses the volume."""
     if pods := await _pods_using(client, volume):
-        raise VolumeError(
-            f"the pod {pods[0].key} uses the claim {volume.claim}. Stop the pod first: scale its workload to 0, or run "
-            f"`steer drain {pods[0].spec.node_name} --ignore-daemonsets`"
-        )
+        advice = await _how_to_stop(client, pods[0], volume.claim.partition("/")[2])
+        raise VolumeError(f"the pod {pods[0].key} uses the claim {volume.claim}. {advice}")
+
+
+async def _how_to_stop(client: AsyncClient, pod: Pod, claim: str) -> str:
+    """Advise a way to stop a pod that does not delete its claim."""
+    workload = document = pod.to_dict()
+    if is_ephemeral_claim(await client.get(CLAIMS, claim, pod.namespace)):
+        return "The claim is an ephemeral volume, which is deleted when the pod stops. Save its files with `steer cp`"
+    with suppress(ApiError):
+        for kinds in (("ReplicaSet", "StatefulSet"), ("Deployment",)):
+            if (owner := controller_of(workload)).get("kind") in kinds:
+                workload = await client.get(f"{owner['apiVersion']}/{owner['kind']}", owner["name"], pod.namespace)
+    name, command = display_name(workload), partial(shell_command, namespace=pod.namespace)
+    if controller_of(workload):  # an unknown controller may delete the claims of a workload that is scaled down
+        advice = f"pause its {controller_of(workload)['kind']} in a way that keeps the claim"
+    elif workload is document:
+        advice = f"save its manifest, and run `{command('steer delete {}', name)}`"
+    else:
+        advice = f"run `{command('steer scale {} --replicas 0', name)}`"
+        if workload["spec"].get(RETENTION, {}).get("whenScaled") == "Delete":
+            patch = command("steer patch {} -p {}", name, json.dumps({"spec": {RETENTION: {"whenScaled": "Retain"}}}))
+            advice = f"scaling down would delete the claim (whenScaled: Delete), so run `{patch}`. Only then {advice}"
+    temporary = ", ".join(volume["name"] for volume in document["spec"]["volumes"] if "emptyDir" in volume)
+    return f"Stop the pod first: {advice}" + (
+        f". That deletes the files in its emptyDir {temporary}" if temporary else ""
+    )
 
 
 @asynccontextmanager

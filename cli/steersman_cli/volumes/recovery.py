@@ -7,17 +7,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from pathlib import PurePosixPath
 from typing import Any, Final
 
 from steersman import quantity
 from steersman.client import AsyncClient
+from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman_cli.volumes import replacement
 from steersman_cli.volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume, compare
 from steersman_common import localvolumes as local
-from steersman_common.trash import PERIOD
+from steersman_common.shell import shell_command
+from steersman_common.trash import PERIOD, TrashedVolume
+from steersman_common.volumedata import DATA_ID, is_provisioned
 
 Document = dict[str, Any]
 
@@ -64,11 +68,13 @@ def is_named(document: Document, names: Iterable[str], namespace: str) -> bool:
     return any(matching(compare([document], [], {}), name, namespace) for name in names)
 
 
-async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name: str, size: str = "") -> str:
-    """Bind an unclaimed volume to a new or pending claim. Returns the PersistentVolume's name. Raises ApiError, VolumeError."""
+async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name: str, size: str = "") -> Document:
+    """Bind an unclaimed volume to a new or pending claim. Returns the PersistentVolume. Raises ApiError, VolumeError."""
+    if (volume.status, volume.claim) == ("Bound", f"{namespace}/{claim_name}"):
+        return volume.document  # the command is repeated
     _check_unclaimed(volume, "Only orphaned and released volumes can be adopted")
     claim = await get_or_none(client, CLAIMS, claim_name, namespace)
-    if claim is not None and claim["spec"].get("volumeName"):
+    if claim is not None and claim["spec"].get("volumeName") and not _waits_for(claim, volume):
         raise VolumeError(
             f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
             "Name a new claim with --claim, or delete that claim first, which deletes its data"
@@ -96,20 +102,28 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
             "storageClassName": claim["spec"].get("storageClassName", ""),
         }
     name: str = document["metadata"]["name"]
+    request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
+    request |= {"volumeName": name, "resources": {"requests": spec["capacity"]}}
+    metadata = {"name": claim_name, "namespace": namespace}
+    new_claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": request}
+    if claim is None:
+        await client.create(new_claim, dry_run=True)  # a refused claim must not leave the volume reserved for it
     await (client.create(document) if orphan else client.update(document))
     if claim is None:
-        request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
-        request |= {"volumeName": name, "resources": {"requests": spec["capacity"]}}
-        metadata = {"name": claim_name, "namespace": namespace}
-        await client.create(
-            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": request}
-        )
+        await client.create(new_claim)
+    return document
 
-    async def bound() -> bool:
-        return bool((await client.get(CLAIMS, claim_name, namespace)).get("status", {}).get("phase") == "Bound")
 
-    await until(bound, f"the claim {namespace}/{claim_name} is not bound to {name}")
-    return name
+def _waits_for(claim: Document, volume: Volume) -> bool:
+    """Whether a claim names this unclaimed volume, as it does after an undo or the loss of the PersistentVolume."""
+    return claim["spec"]["volumeName"] == volume.name and claim["status"]["phase"] != "Bound"
+
+
+def deletion_notice(claim: Document) -> str:
+    """Tell the user where to find the data of a claim that a command deletes on its way."""
+    name, namespace, volume = claim["metadata"]["name"], claim["metadata"]["namespace"], claim["spec"]["volumeName"]
+    command = shell_command("steer volume restore {} --claim {}-old", volume, name, namespace=namespace)
+    return f"this deletes the claim {name} with its data. While the data is in the trash, `{command}` brings it back"
 
 
 async def delete(client: AsyncClient, volume: Volume) -> None:
@@ -164,18 +178,22 @@ def _check_unclaimed(volume: Volume, rule: str) -> None:
 
 
 def _check_provisioned(volume: Volume) -> None:
-    if volume.document["metadata"].get("annotations", {}).get(local.PROVISIONED_BY) != local.PROVISIONER:
+    if not is_provisioned(volume.document):
         raise VolumeError(f"{volume.name} was not provisioned by the cluster: manage it and {volume.path} by hand")
 
 
 async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
     """Build a PersistentVolume for an orphan, with the reclaim policy Retain."""
     taken = await get_or_none(client, VOLUMES, orphan.name) is not None
+    with suppress(ApiError):  # the user may not read the trash, and admission checks it again
+        taken = taken or await get_or_none(client, TrashedVolume.PLURAL, orphan.name) is not None
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: orphan.node,
         local.ADOPTED: PurePosixPath(orphan.path).name,
     }
+    if data_id := orphan.document.get("dataId"):
+        annotations[DATA_ID] = data_id
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -216,7 +234,7 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
     if not volume.node or volume.node in nodes:
         if target not in ("", volume.node):
             raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: omit --to")
-        annotations = {local.LOSS_ACCEPTED: "true", local.PROBLEM: None, local.PROBLEM_MESSAGE: None}
+        annotations = _starting_empty() | {local.PROBLEM: None, local.PROBLEM_MESSAGE: None}
         # A copy that an unfinished move left behind is no longer redundant.
         annotations |= {local.COPIED_TO: None, local.MOVED_FROM: None}
         metadata = {"resourceVersion": volume.document["metadata"]["resourceVersion"], "annotations": annotations}
@@ -231,6 +249,11 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
         )
     await recreate_on(client, volume.document, nodes[target])
     return target
+
+
+def _starting_empty() -> Document:
+    """The annotations of a volume that starts again with other data."""
+    return {local.LOSS_ACCEPTED: "true", DATA_ID: f"pvc-{SystemEntropy().uid()}"}
 
 
 async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: str = "", moved_from: str = "") -> None:
@@ -251,9 +274,7 @@ async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: st
         local.LOSS_ACCEPTED,
     )
     annotations = {key: value for key, value in old["metadata"]["annotations"].items() if key not in dropped}
-    annotations |= {local.SELECTED_NODE: node.name} | (
-        {local.LAYOUT: layout} if layout else {local.LOSS_ACCEPTED: "true"}
-    )
+    annotations |= {local.SELECTED_NODE: node.name} | ({local.LAYOUT: layout} if layout else _starting_empty())
     if moved_from:
         annotations[local.MOVED_FROM] = moved_from
     labels = old["metadata"].get("labels", {})

@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
+from steersman._mergepatch import merge_patch
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolumeClaim
 from steersman_cli.volumes.listing import Volume, list_trash
-from steersman_cli.volumes.recovery import CLAIMS, VolumeError, get_or_none, matching, suggestion, until
+from steersman_cli.volumes.recovery import CLAIMS, Document, VolumeError, get_or_none, matching, suggestion, until
 from steersman_common.durations import parse_duration
 from steersman_common.trash import (
     ERASING,
@@ -87,10 +88,12 @@ async def already_restored(client: AsyncClient, name: str, namespace: str, claim
     return None
 
 
-async def restore(client: AsyncClient, volume: Volume, namespace: str, claim_name: str) -> str:
+async def restore(
+    client: AsyncClient, volume: Volume, namespace: str, claim_name: str, metadata: Document | None = None
+) -> str:
     """Create a claim for a trashed volume, and return its "namespace/name". Raises ApiError, VolumeError.
 
-    An empty `namespace` or `claim_name` means the previous one.
+    An empty `namespace` or `claim_name` means the previous one. `metadata` has labels and annotations for the claim.
     """
     trashed = volume.trashed
     assert trashed is not None
@@ -99,15 +102,20 @@ async def restore(client: AsyncClient, volume: Volume, namespace: str, claim_nam
     claim_name = claim_name or volume.claim.rpartition("/")[2]
     if not claim_name or not (namespace or trashed.spec.namespace):
         raise VolumeError(f"{volume.name} had no claim: specify one with --claim and -n")
-    target = await _target_namespace(client, trashed, namespace)
+    target = await target_namespace(
+        client, volume.name, namespace or trashed.spec.namespace, None if namespace else trashed.spec.namespace_uid
+    )
     key, spec = f"{target.name}/{claim_name}", trashed.spec.volume["spec"]
     existing = await get_or_none(client, CLAIMS, claim_name, target.name)
     if existing is not None and existing["spec"].get("volumeName") != volume.name:
         raise VolumeError(f"the claim {key} already exists. Choose a new name with --claim, or delete that claim first")
+    if existing is not None and "deletionTimestamp" in existing["metadata"]:
+        raise VolumeError(f"the claim {key} is being deleted. Wait until it is gone, or choose a new name with --claim")
     if existing is None:
         request = {field: spec.get(field, "") for field in ("accessModes", "storageClassName", "volumeMode")}
         request |= {"volumeName": volume.name, "resources": {"requests": spec["capacity"]}}
-        metadata = {"name": claim_name, "namespace": target.name, "annotations": {RESTORED_CLAIM: volume.claim}}
+        own = {"name": claim_name, "namespace": target.name, "annotations": {RESTORED_CLAIM: volume.claim}}
+        metadata = merge_patch(metadata or {}, own)
         await client.create(
             {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": request}
         )
@@ -126,16 +134,16 @@ async def restore(client: AsyncClient, volume: Volume, namespace: str, claim_nam
     return key
 
 
-async def _target_namespace(client: AsyncClient, trashed: TrashedVolume, chosen: str) -> Namespace:
-    name = chosen or trashed.spec.namespace
+async def target_namespace(client: AsyncClient, volume: str, name: str, uid: str | None) -> Namespace:
+    """The namespace that gets a volume's data. It must have this UID, which is None if the user chose the namespace."""
     if (document := await get_or_none(client, "namespaces", name)) is None:
         raise VolumeError(
             f"the namespace {name} does not exist: run `steer create namespace {name}`, and repeat with `-n {name}`"
         )
     namespace = Namespace.from_dict(document)
-    if not chosen and namespace.uid != trashed.spec.namespace_uid:
+    if uid not in (None, namespace.uid):
         raise VolumeError(
-            f"{trashed.name} belongs to an earlier namespace named {name}. To give its data to the users of the "
+            f"{volume} belongs to an earlier namespace named {name}. To give its data to the users of the "
             f"present namespace, add `-n {name}`"
         )
     return namespace

@@ -17,9 +17,10 @@ from steersman_cli.framework.confirmation import confirm
 from steersman_cli.framework.output import format_option, print_json, print_line, print_rows, print_warnings
 from steersman_cli.framework.progress import on_interrupt, transfer_progress
 from steersman_cli.framework.session import Session
-from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash
+from steersman_cli.volumes import moving, placement, recovery, removal, replacement, trash, verification
 from steersman_cli.volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_trash, list_volumes
-from steersman_common.trash import PERIOD, SETTINGS_NAMESPACE, TRASHED
+from steersman_common.trash import NAMESPACE_UID, PERIOD, SETTINGS_NAMESPACE, TRASHED
+from steersman_common.volumedata import data_id
 
 T = TypeVar("T")
 
@@ -152,7 +153,17 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
         namespace = session.namespace
     if not (claim := claim or previous):
         raise click.ClickException(f"the previous claim of {selected.name} is not recorded: specify one with --claim")
-    adopted = _run(session, lambda client: recovery.adopt(client, selected, namespace, claim, size))
+
+    async def work(client: AsyncClient) -> str:
+        if owner := selected.document.get("metadata", {}).get("annotations", {}).get(NAMESPACE_UID):
+            await trash.target_namespace(
+                client, selected.name, namespace, None if session.explicit_namespace else owner
+            )
+        document = await recovery.adopt(client, selected, namespace, claim, size)
+        await verification.verify(client, namespace, claim, data_id(document))
+        return document["metadata"]["name"]
+
+    adopted = _run(session, work)
     key = f"{namespace}/{claim}"
     _report(output, f"volume/{adopted} adopted by claim {key}", volume=adopted, claim=key, node=selected.node)
 
@@ -185,7 +196,10 @@ def restore(session: Session, name: str, claim: str, output: str) -> None:
         selected = trash.select(trashed, source, session.namespace)
         key = await trash.restore(client, selected, session.namespace if session.explicit_namespace else "", claim)
         if problem := await trash.node_problem(client, selected):
-            print_warnings([f"{problem}, so pods cannot use the data until that node is back"])
+            message = f"{problem}, so pods cannot use the data until that node is back"
+            if await recovery.get_or_none(client, "nodes", selected.node) is None:
+                raise recovery.VolumeError(f"the claim {key} was created, but {message}. See `steer volume list`")
+            print_warnings([message])
         return selected, key
 
     selected, key = _run(session, work)
@@ -292,8 +306,8 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
 def move(session: Session, names: tuple[str, ...], source: str, target: str, output: str) -> None:
     """Move volumes with their data to another node. The claims stay as they are.
 
-    No pod may use the volumes meanwhile: drain their node or scale the workload to 0 first. Move all claims of a pod
-    to the same node.
+    No pod may use the volumes meanwhile. If one does, the command says how to stop it without deleting its claim. Move
+    all claims of a pod to the same node.
 
     \b
     Examples:
