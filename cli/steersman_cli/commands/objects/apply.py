@@ -11,6 +11,7 @@ from steersman.client import AsyncClient, encode
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.objects.delete import Deletion, cascade_option, grace_option
 from steersman_cli.commands.objects.get import selector_option
+from steersman_cli.commands.objects.recreation import Recreation
 from steersman_cli.commands.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman_cli.framework.durations import DURATION
 from steersman_cli.framework.groups import LazyGroup
@@ -155,6 +156,9 @@ def replace(
 ) -> int:
     """Replace existing objects with those in manifests.
 
+    --force first checks that the new objects are valid. A claim whose manifest names its current volume is updated
+    instead of deleted, and keeps its data.
+
     \b
     Examples:
       steer replace -f web.yaml
@@ -183,19 +187,11 @@ def replace(
         manifests = read_manifests(files, recursive=recursive)
         for manifest in manifests:
             check_namespace(session, manifest.document)
-        if force and write_flags.dry_run == "none":
+        if force and write_flags.dry_run != "client":
             forced_deletion = Deletion(
                 deletion["cascade"], deletion["grace_period"], timeout=deletion["timeout"], missing_is_fine=True
             )
-            if failed := await forced_deletion.run(session, client, await targets_of(session, client, manifests)):
-                return failed
-            return await run_all(
-                (
-                    f'error when creating "{manifest.source}"',
-                    write_flags.create(session, client, manifest.document, "replaced"),
-                )
-                for manifest in manifests
-            )
+            return await Recreation(session, client, write_flags, forced_deletion).run(manifests)
         return await run_all(
             (f'error when replacing "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
