@@ -20,15 +20,17 @@ from steersman.types import Node
 from steersman_cli.backup.claims import new_volume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.writer import ObjectWriter
-from steersman_cli.migration import planner, reader, stopping
-from steersman_cli.migration.inventory import Document, Inventory, annotations_of, name, namespace, title, uid
-from steersman_cli.migration.plan import COMPLETED, DATA_NODE, FINGERPRINT, MIGRATED_FROM, Copy, Level, Plan
+from steersman_cli.migration import planner, reader, selection, stopping
+from steersman_cli.migration.inventory import CLAIM, Document, Inventory, annotations_of, name, namespace, title, uid
+from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, FINGERPRINT, MIGRATED_FROM, Copy, Level, Plan
 from steersman_cli.migration.reader import Contents, Reader
 from steersman_cli.migration.source import MigrationError, Source
-from steersman_cli.volumes import recovery, transfer
+from steersman_cli.volumes import recovery, transfer, verification
 from steersman_cli.volumes.recovery import CLAIMS, VOLUMES, VolumeError
 from steersman_cli.volumes.transfer import Progress, format_size
 from steersman_common import localvolumes as local
+from steersman_common import volumedata
+from steersman_common.shell import shell_command
 
 BYTES_PER_INODE: Final = 4096  # in a disk image
 POLL_S: Final = 1.0
@@ -83,11 +85,10 @@ class Migrator:
         for documents in final.stages():
             await self._writer.write_all(documents, final.objects, _about, with_status=True)
         unfinished = {finding.subject.partition("/")[0] for finding in plan.at(Level.PROBLEM)}
+        record = {COMPLETED: plan.source.cluster_uid, EXCLUDED: "\n".join(plan.options.exclude) or None}
         if unfinished <= set(plan.namespaces):  # a problem outside the migrated namespaces may affect all of them
             for chosen in sorted(set(plan.namespaces) - unfinished):
-                await self._client.patch(
-                    "namespaces", chosen, {"metadata": {"annotations": {COMPLETED: plan.source.cluster_uid}}}
-                )
+                await self._client.patch("namespaces", chosen, {"metadata": {"annotations": record}})
 
     async def _final_plan(self) -> Plan:
         """Plan again, because the applications may have changed their objects before they stopped."""
@@ -153,11 +154,44 @@ class Migrator:
                 self._progress.begin(f"{title(claim)} was already copied")
             else:
                 await self._transfer(entry, claim, pod, contents)
+        await self._verify(entry.claim)
 
-        async def is_bound() -> bool:
-            return bool((await self._client.get(CLAIMS, name(claim), namespace(claim)))["status"]["phase"] == "Bound")
+    async def _verify(self, original: Document) -> Document:
+        """Check that the claim here has the data of the source's claim, and return its volume."""
+        claim, volume = await verification.claim_and_volume(self._client, namespace(original), name(original))
+        if claim is None or volume is None or volumedata.claim_state(claim, volume) == volumedata.State.LOST:
+            problem = "the claim here has no data"
+        # File servers' volumes and the copies of version 0.4.0 have no recorded ID.
+        elif annotations_of(volume).get(volumedata.DATA_ID, uid(original)) != uid(original):
+            problem = "the claim here has other data than the source's"
+        else:
+            await verification.verify(self._client, namespace(claim), name(claim), volumedata.data_id(volume))
+            return volume
+        delete = shell_command("steer delete pvc {}", name(original), namespace=namespace(original))
+        raise MigrationError(
+            f"{problem}. To copy the data again, run `{delete}` and repeat the migration. To leave the claim as it is, "
+            f"add --exclude {title(original)}"
+        )
 
-        await recovery.until(is_bound, "the claim is not bound")
+    async def verify_completed(self) -> None:
+        """Check that the namespaces of earlier runs have their data, and that the source has no newer data."""
+        plan = self._plan
+        for original in (claim for chosen in plan.completed for claim in selection.claims_with_data(plan, chosen)):
+            self._progress.begin(f"comparing {title(original)} with the source")
+            with _about(original):
+                volume = await self._verify(original)
+                if FINGERPRINT not in annotations_of(volume):
+                    continue
+                await self._check_no_writer(original)
+                if plan.source.users_of(original):  # with SELinux, a second mount would lock out these readers
+                    continue
+                node = annotations_of(original).get(DATA_NODE, "")
+                async with reader.running(
+                    self._source, reader.reader_pod(plan.source, original, self._image, node)
+                ) as pod:
+                    await self._is_copied(
+                        plan.target.find(CLAIM, name(original), namespace(original)), await pod.measure()
+                    )
 
     async def _check_no_writer(self, claim: Document) -> None:
         if writers := Inventory(await self._source.get("pods")).writers_of(claim):
@@ -185,7 +219,11 @@ class Migrator:
         async with aclosing(consistent_archive()) as chunks:
             # The claim was never bound, so any data under its volume's random name is from an interrupted run.
             layout = await transfer.import_volume(self._client, node.name, volume, chunks, progress, overwrite=True)
-        volume["metadata"]["annotations"] |= {local.LAYOUT: layout, FINGERPRINT: contents.fingerprint}
+        volume["metadata"]["annotations"] |= {
+            local.LAYOUT: layout,
+            FINGERPRINT: contents.fingerprint,
+            volumedata.DATA_ID: uid(entry.claim),
+        }
         await self._client.create(volume)
         progress.begin(f"copied {contents.files - 1} files and directories, and verified the checksum")
 

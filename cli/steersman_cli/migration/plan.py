@@ -14,6 +14,7 @@ from steersman_common.savedobjects import ORDER, controller_of, core_kind, is_hi
 # Annotations in the target cluster. The first two hold the UID of the source cluster's namespace kube-system.
 MIGRATED_FROM: Final = "steersman.io/migrated-from"  # on every object that a migration created
 COMPLETED: Final = "steersman.io/migration-completed"  # on a namespace, which a repeated migration then leaves alone
+EXCLUDED: Final = "steersman.io/migration-excluded"  # beside COMPLETED: that run's --exclude patterns, one per line
 FINGERPRINT: Final = "steersman.io/source-fingerprint"  # on a volume: the state of the source's files at the copy
 # On a claim. In the source, it names the node that has a hostPath volume's data. In the target, it names the node that
 # receives the copy.
@@ -101,7 +102,7 @@ class Plan:
 
     Attributes:
         source: the source's objects, as they were before the migration stopped any.
-        target: this cluster's namespaces, nodes, classes and other cluster-wide objects.
+        target: this cluster's claims, namespaces, nodes, classes and other cluster-wide objects.
         served: the API group and kind of everything that this cluster serves.
         completed: the requested namespaces that an earlier run has migrated. They are not in `namespaces`.
         objects: the objects to create, by their UID in the source.

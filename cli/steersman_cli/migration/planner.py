@@ -20,7 +20,16 @@ from steersman_cli.migration.inventory import (
     title,
     uid,
 )
-from steersman_cli.migration.plan import API_EXTENSIONS, COMPLETED, DATA_NODE, MIGRATED_FROM, Level, Options, Plan
+from steersman_cli.migration.plan import (
+    API_EXTENSIONS,
+    COMPLETED,
+    DATA_NODE,
+    EXCLUDED,
+    MIGRATED_FROM,
+    Level,
+    Options,
+    Plan,
+)
 from steersman_cli.migration.source import MigrationError
 from steersman_cli.volumes.recovery import VOLUMES, get_or_none
 from steersman_common import localvolumes as local
@@ -30,6 +39,7 @@ from steersman_common.changes import LAST_APPLIED
 TARGET_KINDS: Final = (
     "v1/Namespace",
     "v1/Node",
+    "v1/PersistentVolumeClaim",
     "networking.k8s.io/v1/IngressClass",
     "rbac.authorization.k8s.io/v1/ClusterRole",
     "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration",
@@ -40,13 +50,14 @@ TARGET_KINDS: Final = (
 # Labels and annotations in which the source's components keep their state.
 BOOKKEEPING: Final = re.compile(
     r"objectset\.rio\.cattle\.io/.*|field\.cattle\.io/publicEndpoints|cni\.projectcalico\.org/(podIPs?|containerID)"
-    rf"|metallb\..*/ip-allocated-from-pool|volume\.(beta\.)?kubernetes\.io/storage-(provisioner|resizer)|{COMPLETED}|{DATA_NODE}"
+    rf"|metallb\..*/ip-allocated-from-pool|volume\.(beta\.)?kubernetes\.io/storage-(provisioner|resizer)"
+    rf"|{COMPLETED}|{EXCLUDED}|{DATA_NODE}"
 )
 
 
 async def make_plan(client: AsyncClient, current: Inventory, options: Options) -> Plan:
     """Plan the migration of the source's objects `current`. Raises ApiError, MigrationError."""
-    target = Inventory([document for kind in TARGET_KINDS for document in (await client.list(kind)).items])
+    target = Inventory([document for kind in TARGET_KINDS for document in (await client.list(kind, "")).items])
     served = {(kind.api_version.rpartition("/")[0], kind.kind) for kind in await client.kinds()}
     plan, writer = draft(options, current, target, served), ObjectWriter(client, lambda _message: None)
     for document in list(plan.objects.values()):

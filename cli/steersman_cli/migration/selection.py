@@ -23,7 +23,7 @@ from steersman_cli.migration.inventory import (
     uid,
     volumes_of,
 )
-from steersman_cli.migration.plan import COMPLETED, MIGRATED_FROM, Level, Plan
+from steersman_cli.migration.plan import COMPLETED, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
 from steersman_common import savedobjects as objects
@@ -67,12 +67,37 @@ def choose_namespaces(plan: Plan) -> None:
             plan.note(Level.LEFT_OUT, document, objection + (f" ({names})" if names else ""))
         elif chosen in SYSTEM_NAMESPACES:
             raise MigrationError(f"{chosen} cannot be migrated: {objection}. Install your own add-ons from it again")
-        elif annotations_of(plan.target.find("Namespace", chosen)).get(COMPLETED) == plan.source.cluster_uid:
+        elif _is_complete(plan, chosen):
             plan.completed.append(chosen)
         else:
             plan.namespaces.append(chosen)
             if objection:
                 plan.note(Level.WARNING, document, f"{objection}. It moves only because you named it")
+
+
+def _is_complete(plan: Plan, chosen: str) -> bool:
+    """Whether an earlier run has migrated all that this run asks for in a namespace, and its claims are still here."""
+    record = annotations_of(plan.target.find("Namespace", chosen))
+    if record.get(COMPLETED) != plan.source.cluster_uid:
+        return False
+    earlier = Options(exclude=tuple(record.get(EXCLUDED, "").splitlines()))
+    return not any(
+        earlier.excludes(document) and not plan.options.excludes(document)
+        for document in objects.restorable(plan.source.objects, chosen)
+    ) and all(
+        annotations_of(plan.target.find(CLAIM, name(claim), chosen)).get(MIGRATED_FROM) == plan.source.cluster_uid
+        for claim in claims_with_data(plan, chosen)
+    )
+
+
+def claims_with_data(plan: Plan, chosen: str) -> list[Document]:
+    """The source's claims in a namespace whose data the user asks for."""
+    return [
+        claim
+        for claim in plan.source.of_kind(CLAIM)
+        if namespace(claim) == chosen and claim["status"]["phase"] == "Bound"
+        if not plan.options.excludes(claim) and not objects.is_ephemeral_claim(claim)
+    ]
 
 
 def _objection(source: Inventory, chosen: str) -> str:

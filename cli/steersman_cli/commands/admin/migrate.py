@@ -269,6 +269,7 @@ def _run(session: Session, source: Source, plan: Plan, image: str, timeout_s: fl
 
     async def work(client: AsyncClient) -> list[Document]:
         migrator = Migrator(client, source, plan, image, progress)
+        await migrator.verify_completed()
         if plan.namespaces:
             await migrator.preflight()
             progress.begin(rollback_hint)

@@ -12,7 +12,7 @@ from steersman._mergepatch import merge_patch
 from steersman_cli.commands.admin import migrate
 from steersman_cli.migration import planner, rehearsal, stopping, workloads
 from steersman_cli.migration.inventory import Document, Inventory, title
-from steersman_cli.migration.plan import DATA_NODE, Level, Options, Plan
+from steersman_cli.migration.plan import COMPLETED, DATA_NODE, EXCLUDED, MIGRATED_FROM, Level, Options, Plan
 from steersman_cli.migration.source import MigrationError
 from steersman_common import foreign
 
@@ -268,3 +268,22 @@ async def test_the_plan_shows_only_measured_sizes_and_announces_larger_volumes(
     output = capsys.readouterr().out
     assert all(text in output for text in expected), output
     assert ("gets about" in output) == (2**30 in sizes)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "now", "has_claim", "is_complete"),
+    [
+        ("", (), True, True),
+        ("", (), False, False),  # version 0.4.0 did not record its exclusions
+        ("*/data", ("*/data",), False, True),
+        ("*/settings", (), True, False),
+    ],
+)
+def test_a_namespace_is_skipped_only_if_it_has_all_that_is_asked_for(
+    earlier: str, now: tuple[str, ...], has_claim: bool, is_complete: bool
+) -> None:
+    source = plan_for(*bound(), make("shop/ConfigMap/settings")).source
+    marks = {"annotations": {COMPLETED: source.cluster_uid, MIGRATED_FROM: source.cluster_uid, EXCLUDED: earlier}}
+    here = [make("Namespace/shop", metadata=marks), *bound(claim={"metadata": marks}) * has_claim]
+    plan = planner.draft(Options(("shop",), now), source, Inventory([*TARGET.objects, *here]), set())
+    assert bool(plan.completed) == is_complete
