@@ -70,6 +70,9 @@ class UndoCall:
             plan = [_with_forecast(entry, forecast, simulated) for entry in await replan()]
             if may_proceed(plan):
                 result = await self._with_losses(result, change, plan, forecast)
+                pods = await reasons.run_rule(losses.temporary_files, view, forecast.removed)
+                warnings = [warning for pod, warning in pods if self._may("get", pod)]
+                plan[-1:] = [entry.with_step(warnings=(*entry.step.warnings, *warnings)) for entry in plan[-1:]]
         if request.dry_run or not may_proceed(plan):
             return _with_steps(result, plan)
         if result.confirmation and request.confirm not in (CONFIRM_ALL, result.confirmation):

@@ -52,6 +52,17 @@ def losses(view: View, change: Change, plan: Sequence[Inverse], removed: Sequenc
     ]
 
 
+def temporary_files(view: View, removed: Sequence[str]) -> list[tuple[Timeline, str]]:
+    """Return a warning for each deleted pod that has an emptyDir. Any rollout does this, so it needs no confirmation."""
+    pods = (timeline_of(view, key) for key in removed if key.startswith("/core/pods/"))
+    return [
+        (pod, f"pod {pod.name} loses the files in its emptyDir {', '.join(names)}")
+        for pod in pods
+        if pod and pod.now and pod.now["spec"].get("nodeName")
+        if (names := [volume["name"] for volume in pod.now["spec"].get("volumes", ()) if "emptyDir" in volume])
+    ]
+
+
 def confirmation_of(change: Change, plan: Sequence[Inverse], doomed: Sequence[Doomed], *, simulated: bool) -> str:
     """The token that confirms exactly these losses; "" if the undo needs no confirmation."""
     if not doomed and (simulated or not any(map(_may_delete, plan))):

@@ -9,11 +9,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
+import msgspec
+
 from control.insight.changes import Change
 from control.insight.undo.entry import Inverse
 from control.insight.undo.timeline import Document, Timeline, is_terminating, timeline_of
 from control.insight.why.view import View
-from steersman.types import Namespace
+from steersman import quantity
+from steersman._mergepatch import merge_patch
+from steersman.types import Namespace, Node
 from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.undoing import Step
 from steersman_common import trash
@@ -62,8 +66,26 @@ def with_data(view: View, change: Change, plan: Sequence[Inverse], may_patch: Ma
                 continue
             if volume.step.error:
                 del entries[volume.key]  # the claim's entry reports on the data
-        entries |= {fix.key: fix for fix in _reconnect(view, entry, claim, entries, may_patch)}
+        if entry.step.action == "create":
+            entries[entry.key] = _enlarged(view, entry, claim)
+            claim = PersistentVolumeClaim.from_dict(entries[entry.key].document or {})
+        entries |= {fix.key: fix for fix in _reconnect(view, entries[entry.key], claim, entries, may_patch)}
     return list(entries.values())
+
+
+def _enlarged(view: View, entry: Inverse, claim: PersistentVolumeClaim) -> Inverse:
+    """Raise a recreated claim's request to the size of its volume. The trash requires that, to enforce quotas."""
+    trashed = view.get(trash.TrashedVolume, "", claim.spec.volume_name)
+    volume = trashed.volume if trashed else view.get(PersistentVolume, "", claim.spec.volume_name)
+    if volume is None or not (trashed or _trash_period(view, volume)):
+        return entry
+    owner, capacity = volume.spec.claim_ref, str(volume.spec.capacity["storage"])
+    request = str(claim.spec.resources.requests["storage"])
+    if owner is None or owner.namespace != claim.namespace or quantity.units(request) >= quantity.units(capacity):
+        return entry
+    document = merge_patch(entry.document, {"spec": {"resources": {"requests": {"storage": capacity}}}})
+    warning = f"claim {claim.name} now requests its volume's {capacity} instead of {request}: update your manifest"
+    return msgspec.structs.replace(entry, document=document).with_step(warnings=(*entry.step.warnings, warning))
 
 
 def _without_reclaimed_volume(entry: Inverse) -> Inverse:
@@ -120,7 +142,10 @@ def _from_trash(
     is_reassigned = recreated_namespace is not None and trashed.claim == claim.key
     if problem := trash.restore_problem(trashed, claim, trashed.spec.namespace_uid if is_reassigned else namespace_uid):
         yield _without_data(entry, problem)
-    elif recreated_namespace is not None and trashed.spec.namespace_uid != namespace_uid:
+        return
+    if not trashed.is_shared and view.get(Node, "", node := trashed.spec.node) is None:
+        yield entry.with_step(error=f"its data is on {node}, which is not in the cluster: see `steer volume list`")
+    if recreated_namespace is not None and trashed.spec.namespace_uid != namespace_uid:
         step = Step(object=timeline.reference, action="change", fields=("spec.namespaceUID",))
         yield Inverse(timeline.key, step, trashed.uid, patch={"spec": {"namespaceUID": recreated_namespace.uid}})
 

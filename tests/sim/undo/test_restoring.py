@@ -228,3 +228,20 @@ async def test_a_job_is_restored_with_any_status_that_the_api_accepts(world: Wor
     await world.client().patch("jobs", "migrate", {"status": status}, "shop", subresource="status")
     assert (await world.undo(await world.delete("jobs", "shop/migrate"))).done
     assert (await world.get("jobs", "shop/migrate"))["status"] == status
+
+
+@simulated
+async def test_a_claim_that_was_smaller_than_its_volume_gets_its_data_back(world: World) -> None:
+    await add_storage(world, "72h", "Delete")
+    await add_database(world)
+    volume = (await world.get(CLAIMS, "rows-db-0"))["spec"]["volumeName"]
+    await world.patch("persistentvolumes", volume, {"spec": {"capacity": {"storage": "5Gi"}}})
+    result = await world.undo(await world.patch("statefulsets", "db", {"spec": {"replicas": 0}}))
+    assert (result.done, (await world.get(CLAIMS, "rows-db-0"))["status"]["phase"]) == (True, "Bound")
+    assert "5Gi instead of 1Gi" in str(result)
+
+
+@simulated
+async def test_an_undo_names_the_temporary_files_that_it_loses(world: World) -> None:
+    change = await world.apply(workload("Deployment", "web", POD | {"volumes": [{"name": "uploads", "emptyDir": {}}]}))
+    assert "emptyDir uploads" in str(await world.undo(change, dry_run=True))

@@ -16,12 +16,14 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.types.core import ObjectReference
+from steersman.types.storage import PersistentVolumeClaim
 from steersman.undoing import CONFIRM_ALL, Undoing
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.commands.insight.changes import change_named
 from steersman_cli.framework.confirmation import is_confirmed
 from steersman_cli.framework.output import format_option, print_line, print_warnings
 from steersman_cli.framework.session import Session, label_of
+from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
 TIMEOUT_S: Final = 90.0
@@ -89,10 +91,13 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
         _remove(marker)
         for step in result.steps:
             click.echo(printable(f"{_label(step.object)} would be {ACTION_TEXTS[step.action]}"), err=True)
+            print_warnings(step.warnings)
         _print_losses(result, "would delete")
         if not is_confirmed("Undo the change?"):
             break
         result = request(result.confirmation, result.revision)
+    if result.done and not dry_run:
+        session.run(lambda client: _wait_for_data(client, result))
     if output == "json":
         click.echo(json.dumps(result.to_dict(), indent=2))
     elif dry_run:
@@ -112,6 +117,26 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, yes: bool, part
         return 0
     click.echo(f"error: change {result.revision} {_failure(result, dry_run=dry_run)}", err=True)
     return 1
+
+
+async def _wait_for_data(client: AsyncClient, result: Undoing) -> None:
+    """Wait until the recreated claims are bound to their former volumes."""
+    for about in (step.object for step in result.steps if step.action == "create"):
+        if about.kind != PersistentVolumeClaim.KIND:
+            continue
+        try:
+            await client.wait(
+                PersistentVolumeClaim,
+                about.name,
+                lambda claim: claim.status.phase == "Bound" or not claim.spec.volume_name,
+                about.namespace,
+                timeout=TIMEOUT_S,
+            )
+        except TimeoutError:
+            why = shell_command("steer why pvc/{}", about.name, namespace=about.namespace)
+            raise click.ClickException(
+                f"change {result.revision} was undone, but the claim {about.name} does not have its data: run `{why}`"
+            ) from None
 
 
 def with_time_to_simulate(session: Session) -> Session:
