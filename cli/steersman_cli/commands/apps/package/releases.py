@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any
 
 import click
 
 from steersman import goyaml
 from steersman_cli.commands.apps.package import options
+from steersman_cli.commands.apps.package.claims import reporting_deletions, restore_claims
 from steersman_cli.commands.apps.package.connection import Backend, connect
 from steersman_cli.commands.apps.package.options import flag, helm_flags
 from steersman_cli.commands.apps.package.passthrough import HelmCommand
@@ -39,7 +40,8 @@ def _deploy(session: Session, action: str, name: str, chart: str, flags: Flags, 
     exists = bool(revisions) and revisions[-1]["status"] != "uninstalled"
     if exists and not simulated:
         _rename_earlier_manager(session, helm, name, revisions)
-    release = helm.deploy(action, name, chart, flags)
+    with reporting_deletions(session, name) if exists else nullcontext():
+        release = helm.deploy(action, name, chart, flags)
     if simulated and output == "text":
         click.echo(release.get("manifest", ""))
         return
@@ -54,6 +56,15 @@ def _rename_earlier_manager(session: Session, helm: Backend, name: str, revision
             with suppress(ValueError, KeyError):  # Helm accepts some YAML that Kubernetes' tools refuse
                 objects |= _objects(helm.status(name, revision["revision"]))
     session.run(lambda client: rename_earlier_manager(client, objects.values()))
+
+
+def _restore_claims(session: Session, helm: Backend, name: str, revision: int | None, known: list[int]) -> None:
+    if (revision := revision or max(known, default=0) - 1) not in known:
+        return  # Helm reports the error
+    target, objects = helm.status(name, revision), {}
+    with suppress(ValueError, KeyError):
+        objects = _objects(target)
+    session.run(lambda client: restore_claims(client, target, objects.values()))
 
 
 def _objects(release: Release) -> dict[Any, Any]:
@@ -144,6 +155,8 @@ def diff(session: Session, /, name: str, chart: str, **flags: Any) -> int:
 def rollback(session: Session, /, name: str, revision: int | None, output: str, **flags: Any) -> None:
     """Roll back a release to REVISION, or to the previous revision.
 
+    Claims that were deleted since that revision get their data back from the trash.
+
     \b
     Examples:
       steer package rollback hello
@@ -152,8 +165,11 @@ def rollback(session: Session, /, name: str, revision: int | None, output: str, 
     helm, flags = connect(session), helm_flags(flags)
     simulated = flags["dry_run"] != "none"
     if not simulated:
-        _rename_earlier_manager(session, helm, name, helm.history(name))
-    helm.rollback(name, revision, flags)
+        revisions = helm.history(name)
+        _rename_earlier_manager(session, helm, name, revisions)
+        _restore_claims(session, helm, name, revision, [entry["revision"] for entry in revisions])
+    with reporting_deletions(session, name):
+        helm.rollback(name, revision, flags)
     print_release(helm.status(name), "unchanged (dry run)" if simulated else "rolled back", output)
 
 
@@ -182,7 +198,9 @@ def uninstall(session: Session, /, names: tuple[str, ...], output: str, **flags:
     """
     helm = connect(session)
     for name in names:
-        if kept_resources := helm.uninstall(name, helm_flags(flags)):
+        with reporting_deletions(session, name):
+            kept_resources = helm.uninstall(name, helm_flags(flags))
+        if kept_resources:
             print_line(kept_resources.strip(), err=output == "json")
         if output == "text":
             print_line(f"package/{name} uninstalled{' (dry run)' if flags['dry_run'] else ''}")

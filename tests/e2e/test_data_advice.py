@@ -1,0 +1,60 @@
+"""A user who runs the commands that a message suggests ends up with the data."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
+from steersman_common.trash import TrashedVolume
+from tests.e2e.raised import STEER, Lab, eventually
+from tests.e2e.test_backup import database, scale, start_database
+
+RETENTION = "persistentVolumeClaimRetentionPolicy"
+
+
+def follow(lab: Lab, message: str) -> None:
+    commands = re.findall(r"`steer ([^`]+)`", message)
+    assert commands, message
+    for command in commands:
+        lab.steer(*shlex.split(command))
+
+
+def test_the_advice_of_move_and_replace_keeps_the_data(lab: Lab, namespace: str) -> None:
+    volume = start_database(lab, namespace)
+    lab.client.patch("statefulsets", "db", {"spec": {RETENTION: {"whenScaled": "Delete"}}}, namespace)
+    move = ("volume", "move", f"{namespace}/data-db-0")
+    follow(lab, lab.run(*move).stderr)
+    eventually(lambda: not lab.pods(namespace), "the pod has stopped")
+    lab.steer(*move)
+    scale(lab, namespace, 1)
+    # Some job runners close standard input.
+    read = ["sh", "-c", '"$@" <&-', "-", STEER, "exec", "-in", namespace, "db-0", "--", "cat", "/data/rows", "-"]
+    assert subprocess.check_output(read, env=lab.environment) == b"saved\n"
+
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", **database()["spec"]["volumeClaimTemplates"][0]}
+    empty = json.dumps(claim | {"metadata": {"name": "data-db-0", "namespace": namespace}})
+    assert "stop it first" in lab.run("replace", "--force", "-f", "-", stdin=empty).stderr
+    scale(lab, namespace, 0)
+    warning = lab.run("replace", "--force", "-f", "-", stdin=empty).stderr
+    eventually(lambda: lab.client.get(TrashedVolume, volume), "the volume is in the trash")
+    follow(lab, warning)
+    assert lab.client.get("persistentvolumeclaims", "data-db-0-old", namespace)["spec"]["volumeName"] == volume
+
+
+def test_a_rollback_brings_back_the_data_of_a_stateful_set(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: db, version: 1.0.0}")
+    stateful_set = database()
+    stateful_set["spec"][RETENTION] = {"whenDeleted": "Delete"}
+    (tmp_path / "templates/db.yaml").write_text(json.dumps(stateful_set, indent=1))
+    lab.steer("package", "install", "db", str(tmp_path), "-n", namespace)
+    lab.wait_count(namespace, "", 1)
+    lab.in_pod(namespace, "db-0", "echo saved >/data/rows")
+    lab.steer("package", "uninstall", "db", "--keep-history", "-n", namespace)
+    eventually(lambda: not lab.client.list("persistentvolumeclaims", namespace).items, "the claim is gone")
+    lab.steer("package", "rollback", "db", "1", "-n", namespace)
+    lab.wait_count(namespace, "", 1)
+    assert lab.in_pod(namespace, "db-0", "cat /data/rows") == "saved\n"
