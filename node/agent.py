@@ -20,7 +20,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import suppress
 from functools import partial
 
 import grpc.aio
@@ -37,6 +38,7 @@ from node.metrics.kubelet import KubeletSeries
 from node.network.networking import MakeNetwork, network_record
 from node.nodestatus import NodeStatus
 from node.parts import Parts
+from node.pods.checkpoint import PodRecord
 from node.runtime.interface import Runtime, RuntimeEvent
 from node.state.objectfiles import NETWORK
 from steersman.clock import Clock, Entropy
@@ -81,12 +83,13 @@ class Agent:
         """Run until cancelled. Pods keep running when the agent exits."""
         parts = self.parts
         parts.csi.start()
-        await self._restore_assignments()
+        records = parts.checkpoint.load()
+        await self._restore_assignments(records)
         try:
             async with asyncio.TaskGroup() as group:
                 self._start_loops(group, self._network_loops())
                 await self._connect_to_runtime()
-                self._adopt_pods()
+                self._adopt_pods(records)
                 self._register_pod_metrics()
                 self._start_loops(group, self._main_loops())
         finally:
@@ -143,7 +146,7 @@ class Agent:
             "network self-test": parts.data_plane.network.health.run,
         }
 
-    async def _restore_assignments(self) -> None:
+    async def _restore_assignments(self, records: Mapping[str, PodRecord]) -> None:
         """Resume from the last state on disk: Services, DNS, and the objects that containers need to restart."""
         parts = self.parts
         try:
@@ -157,6 +160,12 @@ class Agent:
                 knows_cluster |= kind in NETWORK
             except (msgspec.MsgspecError, ValueError) as error:
                 log.warning("ignoring the damaged cached copy of %s %s: %s", kind, key, error)
+        # The first rules must protect the running pods, whose workers start only once the container runtime answers.
+        for uid, record in records.items():
+            if record.local.ip and record.local.netns:
+                parts.data_plane.addresses.adopt(uid, record.local.ip, record.local.second_ip)
+                with suppress(msgspec.MsgspecError, ValueError):  # `_adopt_pods` reports it
+                    parts.assignments.seed(bytes(record.document))
         await parts.data_plane.restore(knows_cluster=knows_cluster)
 
     async def _connect_to_runtime(self) -> None:
@@ -182,10 +191,9 @@ class Agent:
         subscription, self._early_exits = self._early_exits, None
         await self.parts.exits.follow(subscription or await self.parts.exits.start())
 
-    def _adopt_pods(self) -> None:
+    def _adopt_pods(self, records: Mapping[str, PodRecord]) -> None:
         """Take over the pods that the previous agent recorded, and fence those whose lease has expired."""
         parts = self.parts
-        records = parts.checkpoint.load()
         for uid, record in records.items():
             if record.local.ip:
                 parts.data_plane.addresses.adopt(uid, record.local.ip, record.local.second_ip)
