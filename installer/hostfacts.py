@@ -169,6 +169,7 @@ def read(required: Requirements) -> dict[str, Any]:
         "time": time.time(),
         "taken_ports": [] if has_member else listening(required.ports),
         "uses_dnf": Path("/etc/redhat-release").exists(),
+        "version": _read(f"{required.home}/current/VERSION").partition("\n")[0],
         "was_member": was_member(etc, data),
     }
 

@@ -223,7 +223,9 @@ def upgrade(
 
     ignored = [name for names in ignore_check for name in names.split(",") if name]
     checks = Checks(session.connect, ignored, ssh)
-    if for_playbook:
+    if for_playbook and rollback:
+        checks.before_playbook_rollback()
+    elif for_playbook:
         checks.before_playbook(start=not check)
     elif check:
         names_cluster = ssh or session.cluster or session.config

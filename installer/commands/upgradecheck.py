@@ -25,6 +25,7 @@ from steersman.errors import ApiError
 from steersman.types import Namespace
 from steersman.version import VERSION
 from steersman_cli.framework.output import print_json
+from steersman_common import versions
 from steersman_common.newdefaults import adoptable
 from steersman_common.terminal import printable
 
@@ -100,7 +101,7 @@ class Checks:
         else:
             host.progress("the upgrade checks do not run on a node: they run on the control hosts")
 
-    def before_rollback(self, current: str, target: str) -> list[str]:
+    def before_rollback(self, current: str, target: str, override: str = "--ignore-check") -> list[str]:
         """Print and return what is lost between two versions. Raises ClickException if the rollback must not begin."""
 
         async def run() -> Report:
@@ -118,7 +119,7 @@ class Checks:
         if report.errors:
             raise click.ClickException(
                 f"nothing was changed, because version {target} lacks features that the cluster uses. Fix the errors, "
-                f"or accept them with `--ignore-check={','.join(report.errors)}`"
+                f"or accept them with `{override}={','.join(report.errors)}`"
             )
         return lines
 
@@ -145,3 +146,8 @@ class Checks:
         """Run the checks for Ansible, which passes each host's facts as a JSON object on standard input."""
         facts = {name: hosts.HostFacts(output) for name, output in json.load(sys.stdin).items()}
         replace(self, facts=facts).before_upgrade("-e ignore_checks", start=start)
+
+    def before_playbook_rollback(self) -> None:
+        """Run a rollback's checks for Ansible, which passes the hosts' and the archive's versions on standard input."""
+        given = json.load(sys.stdin)
+        self.before_rollback(max(given["installed"], key=versions.parse), given["target"], "-e ignore_checks")

@@ -32,7 +32,8 @@ def test_an_interrupted_creation_continues_and_a_lost_cluster_is_not_created_aga
         site.on(
             host, f"systemctl disable --now steersman-control; rm -r {obstacle} /etc/steersman /var/lib/steersman/*"
         )
-    assert "will not create a second, empty cluster" in site.play("site.yml").one_line
+    for limit in (("--limit", "control"), ()):
+        assert "will not create a second, empty cluster" in site.play("site.yml", *limit).one_line
     assert [site.on(host, LOG) for host in controls] == ["", "", ""]
     site.must_play("restore.yml", backup=str(tmp_path / "backup"))
     site.must_play("site.yml")

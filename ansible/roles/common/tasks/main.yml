@@ -9,6 +9,10 @@
 - name: Create the cluster's secrets on this machine
   ansible.builtin.import_tasks: secrets.yml
 
+- name: Check a rollback
+  ansible.builtin.import_tasks: rollback.yml
+  tags: [always]
+
 - name: Install packages
   ansible.builtin.import_tasks: packages.yml
   environment: { SYSTEMD_BUS_TIMEOUT: "120" }

@@ -3,6 +3,34 @@
   ansible.builtin.meta: end_host
   when: ansible_check_mode and steersman_ca is not file
 
+# After the control hosts were reinstalled, only the nodes show that a cluster exists.
+- name: Ask the nodes outside --limit whether they have joined a cluster
+  ansible.builtin.stat:
+    path: "{{ hostvars[item].steersman_data | default(steersman_data) }}/node/identity.json"
+  loop: >-
+    {{ groups['nodes'] | default([]) | map('extract', hostvars) | rejectattr('common_look', 'defined')
+    | map(attribute='inventory_hostname') | list }}
+  when: not control_uses_etcd | bool and control_looks_new | bool and control_facts | rejectattr('has_log') | list | length > 0
+  delegate_to: "{{ item }}"
+  register: control_other_nodes
+  failed_when: false
+  ignore_unreachable: true
+  run_once: true
+
+- name: Check that those nodes have answered
+  ansible.builtin.assert:
+    that: silent | length == 0
+    fail_msg: >-
+      Cannot tell whether a cluster exists already, because these nodes did not answer: {{ silent | join(', ') }}.
+      Make them reachable, or leave them out of the inventory until they exist.
+    quiet: true
+  vars:
+    silent: >-
+      {{ control_other_nodes.results | default([]) | rejectattr('skip_reason', 'defined') | rejectattr('stat', 'defined')
+      | map(attribute='item') | list }}
+  when: control_founding | bool
+  run_once: true
+
 - name: Install the autoscaler's Prometheus queries
   steersman_files:
     files:

@@ -2,11 +2,16 @@ control_facts: "{{ groups['control'] | map('extract', hostvars, 'common_look') |
 control_joined_nodes: >-
   {{ groups['nodes'] | default([]) | map('extract', hostvars) | selectattr('common_look', 'defined')
   | selectattr('common_look.has_joined') | map(attribute='inventory_hostname') | list }}
-# Whether to create the cluster: no host has belonged to it, except members that an interrupted first run has started.
+# No host of this run has belonged to the cluster, except members that an interrupted first run has started.
+control_looks_new: >-
+  {{ control_joined_nodes | length == 0 and
+  control_facts | selectattr('was_member') | rejectattr('initial_cluster', 'eq', steersman_initial_cluster) | list | length == 0 }}
 # With an external etcd, members have no log, and the list of initial members creates nothing.
+control_uses_etcd: "{{ control_flags | join(' ') is search('etcd://') }}"
+# Whether to create the cluster.
 control_founding: >-
-  {{ control_flags | join(' ') is search('etcd://') or (control_joined_nodes | length == 0 and
-  control_facts | selectattr('was_member') | rejectattr('initial_cluster', 'eq', steersman_initial_cluster) | list | length == 0) }}
+  {{ control_uses_etcd | bool or (control_looks_new | bool and
+  control_other_nodes.results | default([]) | selectattr('stat', 'defined') | selectattr('stat.exists') | list | length == 0) }}
 control_all_flags: >-
   {{ ['--cluster-cidr=' ~ steersman_cluster_cidr, '--service-cidr=' ~ steersman_service_cidr, '--dns-ip=' ~ steersman_dns_ip,
   '--cluster-domain=' ~ steersman_cluster_domain]
