@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from steersman_common import foreign, nodebalancer, trash, versions
+from steersman_common import foreign, nodebalancer, podsources, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
+from steersman_common.images.namespaces import DEFAULT_QUOTA
 
 
 class Default(NamedTuple):
@@ -39,6 +40,20 @@ DEFAULTS: Final = {
         nodebalancer.ENABLED,
         "true",
         "If the cluster has no address pool, LoadBalancer Services are served at the nodes' own addresses",
+    ),
+    "image-quota": Default(
+        "0.5.0",
+        DEFAULT_QUOTA,
+        "50%",
+        "A namespace's images can take at most half of the cluster's registry",
+        "one namespace can fill the cluster's registry, and then nobody can push",
+    ),
+    "source-address-check": Default(
+        "0.5.0",
+        podsources.CHECKED,
+        "true",
+        "Nodes drop a pod's packets unless they have the pod's own source address",
+        "a pod can forge its source address, and so pass NetworkPolicies",
     ),
     "volume-trash": Default(
         "0.4.0",

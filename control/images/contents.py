@@ -34,7 +34,7 @@ class ContentError(Exception):
 
 
 class RegistryFullError(ContentError):
-    """The registry is full, or the disk is."""
+    """The registry, a namespace's quota or the disk is full."""
 
 
 class DigestError(ContentError):
@@ -81,6 +81,10 @@ class Contents:
         """Return the total size of all blobs in bytes, including uploads in progress."""
         return sum((await self._load_sizes()).values()) + sum(upload.size for upload in self._uploads.values())
 
+    async def capacity(self) -> int:
+        """Return the most that the blobs can take in bytes: the limit, or less on a small disk."""
+        return min(self._limit, await self.used() + max(0, shutil.disk_usage(self._blob_dir).free - RESERVE))
+
     async def read(self, digest: str, offset: int = 0) -> AsyncIterator[bytes]:
         """Stream a blob, starting at `offset`. Raises FileNotFoundError."""
         file = await asyncio.to_thread(self._path(digest).open, "rb")
@@ -97,17 +101,21 @@ class Contents:
 
     # --- uploads ---
 
-    async def start_upload(self, expected: int = 0) -> Upload:
+    async def start_upload(self, expected: int = 0, namespace: str = "") -> Upload:
         """Start an upload of `expected` bytes (0 if unknown). Raises RegistryFullError."""
         await self._load_sizes()
         await self.check_room(expected)
-        upload = Upload(self, self._upload_dir / self._entropy.token(24), self._clock)
+        upload = Upload(self, self._upload_dir / self._entropy.token(24), self._clock, namespace)
         self._uploads[upload.id] = upload
         return upload
 
     def find_upload(self, identity: str) -> Upload | None:
         """Return the upload in progress with this ID, or None."""
         return self._uploads.get(identity)
+
+    def uploads_of(self, namespace: str) -> list[Upload]:
+        """Return a namespace's uploads in progress."""
+        return [upload for upload in self._uploads.values() if upload.namespace == namespace]
 
     async def discard_abandoned(self) -> None:
         """Discard the uploads of interrupted pushes. Each holds a file descriptor, and counts towards the limit."""
@@ -176,7 +184,8 @@ class Contents:
 class Upload:
     """A blob upload in progress. Call `add` for each chunk, and then `finish` or `abort`."""
 
-    def __init__(self, contents: Contents, path: Path, clock: Clock) -> None:
+    def __init__(self, contents: Contents, path: Path, clock: Clock, namespace: str) -> None:
+        self.namespace = namespace
         self._contents = contents
         self._clock = clock
         self.active_at = clock.monotonic()

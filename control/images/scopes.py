@@ -55,6 +55,10 @@ class RecentBlobs:
         """Whether a blob was recorded for the scope or for the whole cluster."""
         return (scope, digest) in self._added or (CLUSTER, digest) in self._added
 
+    def of(self, scope: Scope) -> set[str]:
+        """Return the blobs that were recorded for exactly this scope."""
+        return {digest for owner, digest in self._added if owner == scope}
+
     def discard(self, digests: Iterable[str]) -> None:
         """Forget deleted blobs. Another scope may upload the same bytes later."""
         deleted = set(digests)

@@ -100,6 +100,14 @@ class ImageRegistry:
         """Whether a blob exists and belongs to a scope. Raises RegistryFullError."""
         return await self.has(digest) and await self.belongs_to(scope, digest)
 
+    async def held_by(self, scope: Scope) -> set[str]:
+        """Return the blobs that a namespace keeps from garbage collection, except those of cluster-wide images."""
+        own: set[str] = set()
+        cluster_wide: set[str] = set()
+        for image in filter(scope.can_use, self.names.list()):
+            (own if scope.owns(image) else cluster_wide).update(await self._parts(image))
+        return (own | self.recent.of(scope)) - cluster_wide
+
     async def missing(self, images: Iterable[NamedImage]) -> set[str]:
         """The digests of the images whose manifest no member has, as after a snapshot was restored on new disks."""
 
@@ -132,6 +140,7 @@ class ImageRegistry:
         for part in (*manifest.blobs, *set(manifest.manifests) - absent):
             if not await self.can_use(scope, part):
                 raise MissingContentError(part)
+            self.recent.add(scope, [part])
             await self.contents.touch(part)
         upload = await self.contents.start_upload(len(data))
         try:

@@ -196,6 +196,14 @@ def mesh_self_calls(cluster: Cluster) -> Iterator[Affected]:
             yield Affected(label("service", service))
 
 
+def strict_mesh(cluster: Cluster) -> Iterator[Affected]:
+    """Find the strict Services, whose pods accepted some connections from outside the mesh."""
+    namespaces = _namespaces(cluster)
+    for service in cluster.views("services", Service):
+        if mesh.mode(service, namespaces[service.namespace].labels) == mesh.STRICT:
+            yield Affected(label("service", service))
+
+
 def trace_collectors(cluster: Cluster) -> Iterator[Affected]:
     """Find trace collectors that will receive only their own namespace's traces."""
     namespaces = _namespaces(cluster)

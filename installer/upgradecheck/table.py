@@ -220,5 +220,12 @@ CHECKS: Final = {
             "review it with `steer edit OBJECT`, or delete it",
         ),
     ),
+    (0, 4, 0): (
+        Check(
+            network.strict_mesh,
+            "A strict Service's pods also refuse direct connections while they are not ready, and over both IP families",
+            "if clients need such connections, run `steer label OBJECT steersman.io/mesh=enabled --overwrite`",
+        ),
+    ),
 }
 NAMES: Final = frozenset(check.name for checks in CHECKS.values() for check in checks)

@@ -34,6 +34,7 @@ from control.images.contents import ContentError, DigestError, RegistryFullError
 from control.images.manifests import LIMIT, ManifestError
 from control.images.names import NamedImage
 from control.images.peers import CONTENTS_PATH, COPIES_PATH
+from control.images.quota import Quotas
 from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry, MissingContentError, TooFewCopiesError
 from control.store.interface import StoreError
@@ -96,6 +97,11 @@ class ImageRoutes:
     def __init__(self, context: ApiContext, registry: ImageRegistry) -> None:
         self._context = context
         self._registry = registry
+        self._quotas = Quotas(registry, self._annotations)
+
+    def _annotations(self, namespace: str) -> Mapping[str, str]:
+        stored = self._context.namespace(namespace)
+        return (stored[1]["metadata"].get("annotations") or {}) if stored else {}
 
     def authorize(self, request: web.Request, path: str, caller: Caller) -> None:
         """Check the caller's permission for a request. Raises ApiError."""
@@ -268,6 +274,8 @@ class ImageRoutes:
             data += chunk
             if len(data) > LIMIT:
                 raise RegistryError(413, "SIZE_INVALID", f"the manifest is larger than the limit of {LIMIT >> 20} MiB")
+        charge = await self._quotas.admit(scope, is_new=False)
+        charge(len(data))
         expected_digest = target if is_digest(target) else ""
         digest = await self._registry.put_manifest(
             scope, bytes(data), request.headers.get("Content-Type", ""), expected_digest
@@ -300,14 +308,14 @@ class ImageRoutes:
                 return _created(name, mounted)
             # `steer` declares the size, so that a refusal comes before the content is sent.
             declared_size = request.query.get("size", "")
-            upload = await contents.start_upload(
-                int(declared_size) if declared_size.isdecimal() else request.content_length or 0
-            )
+            expected = int(declared_size) if declared_size.isdecimal() else request.content_length or 0
+            await self._quotas.admit(scope, expected)
+            upload = await contents.start_upload(expected, scope.namespace)
             if "digest" not in request.query:
                 return _accepted(name, upload)
         else:
             existing = contents.find_upload(upload_id)
-            if existing is None:
+            if existing is None or existing.namespace != scope.namespace:
                 raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is unknown or has expired: start it again")
             upload = existing
         match request.method:
@@ -317,13 +325,24 @@ class ImageRoutes:
                 await upload.abort()
                 return web.Response(status=204, headers=VERSION)
             case "PATCH" | "PUT" | "POST":
-                await _append_body(request, upload)
+                await self._append_body(request, scope, upload)
                 if request.method == "PATCH":
                     return _accepted(name, upload)
                 digest = await upload.finish(request.query.get("digest", ""))
                 self._registry.recent.add(scope, [digest])
                 return _created(name, digest)
         raise RegistryError(405, "UNSUPPORTED", f"method {request.method} is not allowed for uploads")
+
+    async def _append_body(self, request: web.Request, scope: Scope, upload: Upload) -> None:
+        """Append a request's body to an upload. An interrupted body ends the upload: it is unknown how much arrived."""
+        try:
+            charge = await self._quotas.admit(scope, is_new=False)
+            async for piece in request.content.iter_chunked(256 << 10):
+                charge(len(piece))
+                await upload.add(piece)
+        except BaseException:
+            await upload.abort()
+            raise
 
     # --- between members ---
 
@@ -370,16 +389,6 @@ class ImageRoutes:
         if not is_digest(digest) or await self._registry.contents.size(digest) is None:
             raise RegistryError(404, "BLOB_UNKNOWN", "the blob was not found on this member")
         return await self._contents(request, digest)
-
-
-async def _append_body(request: web.Request, upload: Upload) -> None:
-    """Append a request's body to an upload. An interrupted body ends the upload, because it is unknown how much arrived."""
-    try:
-        async for piece in request.content.iter_chunked(256 << 10):
-            await upload.add(piece)
-    except BaseException:
-        await upload.abort()
-        raise
 
 
 def _not_found(location: RepositoryPath) -> RegistryError:

@@ -3,6 +3,7 @@
 import http.client
 import json
 import ssl
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 
@@ -180,3 +181,27 @@ def test_a_role_for_paths_reaches_only_the_cluster_wide_images_that_it_names(thr
             assert theirs not in three.members[0].ask(path, "alice")[1]
     finally:
         send(three, "admin", "DELETE", f"{RBAC}/clusterrolebindings/{ours}")
+
+
+def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclared_size(three, teams):
+    ours, theirs, _ = teams
+    limited = {"metadata": {"name": ours, "annotations": {"steersman.io/image-quota": "250k"}}}
+    assert send(three, "admin", "PUT", f"/api/v1/namespaces/{ours}", limited)[0] == 200
+    base, first, second = (noisy_image(f"{ours} {number}", 150_000) for number in range(3))
+    with registry(three, "admin") as admin, registry(three, "alice", namespace=ours) as alice:
+        push(admin, parse(f"base:{ours}"), base)
+        alice.put_manifest(parse("app:base"), base.manifest.media_type, base.manifest.data)  # costs nothing
+        push(alice, APP, first)
+        with pytest.raises(ApiError, match=f'image quota of namespace "{ours}"'):
+            push(alice, parse("app:2"), second)
+        push(admin, qualified(parse("app:2"), theirs), second)
+        alice.remove(APP)
+        push(alice, parse("app:2"), second)
+
+    def upload_without_end():
+        with closing(http.client.HTTPSConnection(three.members[0].rest, context=tls_of(three, "alice"))) as connection:
+            connection.request("POST", f"/v2/{qualified(APP, ours).repository}/blobs/uploads/")
+            location = connection.getresponse().headers["Location"]
+        return send(three, "alice", "PATCH", location, "x" * 35_000)[0]
+
+    assert [upload_without_end() for _ in range(3)] == [202, 202, 413]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import subprocess
 from contextlib import asynccontextmanager
 from unittest.mock import AsyncMock, Mock
@@ -79,3 +80,13 @@ def test_over_ssh_no_host_is_changed_without_the_override(monkeypatch):
 def test_only_an_older_cluster_is_told_about_newer_defaults(old_settings, capsys):
     checks(old_settings=old_settings).mention_defaults(VERSION)
     assert ("steer cluster defaults" in capsys.readouterr().err) == (old_settings is not None)
+
+
+def test_the_loss_of_a_guard_is_a_warning():
+    assert "forge its source address" in "".join(checks().before_rollback("0.5.0", "0.4.0"))
+
+
+def test_a_playbook_is_stopped_while_any_host_has_the_newer_release(monkeypatch):
+    monkeypatch.setattr("sys.stdin", io.StringIO('{"installed": ["0.3.0", "0.10.0"], "target": "0.3.0"}'))
+    with pytest.raises(click.ClickException, match="-e ignore_checks=k3s-compatibility`"):
+        checks().before_playbook_rollback()

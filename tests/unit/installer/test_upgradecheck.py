@@ -165,3 +165,17 @@ async def test_errors_stop_only_the_beginning_of_an_upgrade(monkeypatch):
     upgraded = {"nodeInfo": {"kubeletVersion": f"v1.37.0+steersman.{VERSION}"}}
     await client.create(NODE | {"apiVersion": "v1", "status": upgraded})
     assert not await stops(25)
+
+
+def test_an_older_cluster_is_told_what_stays_open():
+    report = judge(old_cluster({"kind": "Namespace", "metadata": {"name": "kube-system"}}))
+    assert "source-address-check" in [risk.default for risk in report.stays_open]
+    assert not report.findings
+
+
+@pytest.mark.parametrize(("mode", "expected"), [("strict", {"strict-mesh": "warning"}), ("enabled", {})])
+def test_strict_services_are_named(mode, expected):
+    metadata = {"name": "web", "labels": {"steersman.io/mesh": mode}}
+    cluster = old_cluster({"kind": "Service", "metadata": metadata, "spec": {"clusterIP": "10.96.0.7"}})
+    cluster.versions = {(0, 4, 0)}
+    assert results(cluster) == expected

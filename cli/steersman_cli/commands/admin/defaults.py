@@ -8,7 +8,7 @@ import click
 
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Service
+from steersman.types import KubeObject, Namespace, Node, ObjectMeta, Pod, Service
 from steersman.types.storage import PersistentVolume, StorageClass
 from steersman.version import VERSION
 from steersman_cli.framework.output import format_option, print_json, print_line
@@ -16,7 +16,9 @@ from steersman_cli.framework.session import Session
 from steersman_common import foreign, nodebalancer, trash, versions
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from steersman_common.foreign.values import ENABLE_LB, LB_POOL, local_path_class, requested_addresses
+from steersman_common.images.namespaces import QUOTA
 from steersman_common.newdefaults import DEFAULTS, adoptable
+from steersman_common.podsources import ALLOWED_SOURCES
 
 
 async def _forecast_trash(client: AsyncClient) -> list[str]:
@@ -73,10 +75,36 @@ async def _forecast_k3s(client: AsyncClient) -> list[str]:
     )
 
 
+async def _forecast_image_quota(_client: AsyncClient) -> list[str]:
+    return [f"No image is deleted. A namespace above the quota cannot push until you raise its annotation {QUOTA}."]
+
+
+def _can_route(pod: Pod) -> bool:
+    """Whether a pod can configure its own network, as VPN servers and gateways do."""
+    contexts = filter(None, (each.security_context for each in (*pod.spec.init_containers, *pod.spec.containers)))
+    return any(
+        context.privileged
+        or (context.capabilities and {"NET_ADMIN", "CAP_NET_ADMIN", "ALL"} & {*context.capabilities.add})
+        for context in contexts
+    )
+
+
+async def _forecast_sources(client: AsyncClient) -> list[str]:
+    allowed = {each.name for each in await client.list(Namespace) if ALLOWED_SOURCES in each.metadata.annotations}
+    return [
+        f"pod/{pod.name} -n {pod.namespace} can route for others. If it does so without NAT, first list their ranges "
+        f"in the namespace's annotation {ALLOWED_SOURCES}"
+        for pod in await client.list(Pod)
+        if _can_route(pod) and not (pod.spec.host_network or pod.finished or pod.namespace in allowed)
+    ]
+
+
 # For each default, the function that lists its effects on existing objects.
 FORECASTS: Final = {
     foreign.DEFAULT_NAME: _forecast_k3s,
     "load-balancer-on-nodes": _forecast_load_balancers,
+    "image-quota": _forecast_image_quota,
+    "source-address-check": _forecast_sources,
     "volume-trash": _forecast_trash,
 }
 

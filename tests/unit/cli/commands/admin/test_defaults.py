@@ -10,6 +10,7 @@ import pytest
 from control.member import bootstrap
 from steersman.version import VERSION
 from steersman_cli.commands.admin.defaults import DEFAULTS, review
+from steersman_cli.doctor import cluster as doctor
 from steersman_common import trash
 from steersman_common.clusteridentity import CREATED_BY_VERSION
 from tests.unit.control.member.test_bootstrap import new_cluster
@@ -45,7 +46,7 @@ async def test_adopting_every_default_gives_the_settings_of_a_new_cluster():
     spec = {"type": "LoadBalancer", "ports": [{"port": 5432}]}
     await old.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": spec})
     forecasts = [effect for row in (await review(old))["defaults"] for effect in row["forecast"]]
-    assert forecasts == ["service/db -n default can become reachable on the nodes at 5432/TCP"]
+    assert "service/db -n default can become reachable on the nodes at 5432/TCP" in forecasts
     assert await settings(old) == {}
     assert len(await old.list("storageclasses")) == 1
     await review(old, tuple(DEFAULTS))
@@ -94,3 +95,16 @@ async def test_the_forecast_says_what_would_happen():
     forecast = "\n".join((await review(client))["defaults"][0]["forecast"])
     assert "ingress/guarded -n kube-public: requests would be rejected" in forecast
     assert "service/lb -n default: it would lose its address 192.0.2.1, and get 192.0.2.9 only if" in forecast
+
+
+async def test_doctor_warns_until_a_default_is_adopted_or_declined_and_the_forecast_names_routers():
+    client = await cluster({CREATED_BY_VERSION: "0.4.0", "steersman.io/default-image-quota": "100%"})
+    await client.create({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "default"}})
+    for name, added in {"vpn": ["NET_ADMIN"], "web": ["CHOWN"]}.items():
+        spec = {"containers": [{"name": "c", "image": "i", "securityContext": {"capabilities": {"add": added}}}]}
+        await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+    fixes = str(await doctor._defaults(client))
+    assert ("--adopt source-address-check" in fixes, "image-quota" in fixes) == (True, False)
+    (row,) = (row for row in (await review(client, ("source-address-check",)))["defaults"] if row["adopted"])
+    assert [effect.split()[0] for effect in row["forecast"]] == ["pod/vpn"]
+    assert "source-address-check" not in str(await doctor._defaults(client))

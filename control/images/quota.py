@@ -1,0 +1,77 @@
+"""Limits the registry space of each namespace, so that one team cannot keep the others from pushing.
+
+A namespace is charged for everything that it keeps on the disk: its images, its blobs that have no tag, and its uploads
+in progress. Only the leader receives uploads, so only the leader checks the quota.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from control.images.contents import RegistryFullError
+from control.images.scopes import CLUSTER, Scope
+from control.images.service import ImageRegistry
+from steersman import quantity
+from steersman_common.images.namespaces import DEFAULT_QUOTA, QUOTA
+from steersman_common.shell import shell_command
+
+MAX_UPLOADS: Final = 200  # unfinished uploads of one namespace; each holds a file descriptor
+BLOCK_BYTES: Final = 4096  # the disk space that the smallest blob takes
+
+Charge = Callable[[int], None]  # takes the size of data that has arrived, and raises RegistryFullError
+
+
+class Quotas:
+    """Checks writes against the quotas. `annotations` returns those of a namespace."""
+
+    def __init__(self, registry: ImageRegistry, annotations: Callable[[str], Mapping[str, str]]) -> None:
+        self._registry = registry
+        self._annotations = annotations
+        self._received = Counter[str]()  # all bytes so far by namespace, through which parallel requests see each other
+
+    async def admit(self, scope: Scope, expected: int = 0, *, is_new: bool = True) -> Charge:
+        """Check a request that starts or continues an upload. Raises RegistryFullError."""
+        namespace, contents = scope.namespace, self._registry.contents
+        if scope == CLUSTER or (quota := await self._quota(namespace)) is None:
+            return lambda _size: None
+        blobs = await self._registry.held_by(scope)
+        used = sum([max(size, BLOCK_BYTES) for digest in blobs if (size := await contents.size(digest)) is not None])
+        uploads = contents.uploads_of(namespace)
+        if is_new and len(uploads) >= MAX_UPLOADS:
+            raise RegistryFullError(
+                f'namespace "{namespace}" has {MAX_UPLOADS} unfinished uploads: they expire in an hour'
+            )
+        used += sum(upload.size for upload in uploads)
+        ceiling = self._received[namespace] + quota - used
+
+        def check(size: int) -> None:
+            if self._received[namespace] + size > ceiling:
+                command = shell_command("steer annotate namespace {} {} --overwrite", namespace, f"{QUOTA}=SIZE")
+                raise RegistryFullError(
+                    f'the push exceeds the image quota of namespace "{namespace}": {used / 2**20:.1f} of '
+                    f"{quota / 2**20:.1f} MiB are used, including the last hour's replaced images and failed pushes. "
+                    f"Delete images with `steer image remove`, or ask an administrator to run `{command}`"
+                )
+
+        def charge(size: int) -> None:
+            check(size)
+            self._received[namespace] += size
+
+        check(expected)
+        return charge
+
+    async def _quota(self, namespace: str) -> int | None:
+        for holder, key in ((namespace, QUOTA), ("kube-system", DEFAULT_QUOTA)):
+            if text := self._annotations(holder).get(key):
+                try:
+                    if text.endswith("%"):
+                        return int(text[:-1]) * await self._registry.contents.capacity() // 100
+                    return quantity.units(text)
+                except (ValueError, ArithmeticError):
+                    raise RegistryFullError(
+                        f'the annotation {key} of namespace "{holder}" is invalid: an administrator must set it to a '
+                        "size such as 5Gi, or a percentage such as 25%"
+                    ) from None
+        return None
