@@ -108,7 +108,8 @@ def _firewalld_ranges(rules: str, visited: frozenset[str] = frozenset()) -> Iter
 
 
 def _values(listing: str, key: str) -> set[str]:
-    return set(" ".join(re.findall(rf"^ +(?:{key}):(.*)", listing, re.MULTILINE)).split())
+    lines = re.findall(r"^ +([\w-]+):(.*)", listing, re.MULTILINE)
+    return {value for name, values in lines if name in key.split("|") for value in values.split()}
 
 
 def _outside(ports: Sequence[int], ranges: Iterable[str]) -> list[int]:

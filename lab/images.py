@@ -187,7 +187,7 @@ def _shared_libraries(program: Path) -> list[File]:
     listed = subprocess.run(
         ["ldd", program], env={"PATH": "/usr/bin:/bin"}, check=False, capture_output=True, text=True
     )
-    return [File(path, Path(path).read_bytes(), 0o755) for path in re.findall(r"(/\S+) \(0x", listed.stdout)]
+    return [File(path, Path(path).read_bytes(), 0o755) for path in re.findall(r"(?<!\S)(/\S+) \(0x", listed.stdout)]
 
 
 def busybox_files(busybox: Path | None = None) -> list[File]:

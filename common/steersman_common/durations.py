@@ -10,7 +10,7 @@ LENGTH_LIMIT: Final = 100  # characters
 MINUTE_S, HOUR_S, DAY_S, YEAR_S = 60, 3600, 86400, 365 * 86400
 
 _UNITS_S: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_PART: Final = re.compile(rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNITS_S)})")
+_PART: Final = re.compile(rf"([0-9]{{1,100}}(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNITS_S)})")
 
 
 def parse_duration(text: str, *, default_unit: str = "", signed: bool = False) -> float:

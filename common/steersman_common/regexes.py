@@ -6,8 +6,8 @@ import re
 from typing import Final
 
 TOKEN: Final = re.compile(
-    r"""\\Q.*?(?:\\E|$) | \\.                           # quoted text, an escape
-      | \[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*+\]        # a class
+    r"""\\Q(?:(?!\\E).)*(?:\\E)? | \\.                  # quoted text, an escape
+      | \[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*+\]?       # a class
       | \(\?[:!=] | .""",
     re.VERBOSE | re.DOTALL,
 )

@@ -7,6 +7,7 @@ with the namespace that uses them. What a Service already has can be kept or rem
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from control.admission.chain import DELETE, Request, View
 from steersman.errors import ApiError
@@ -14,6 +15,8 @@ from steersman.types import Service
 from steersman_common.holders import held_ports
 from steersman_common.ipfamilies import canonical
 from steersman_common.nodebalancer import port_name
+
+MAX_ENDPOINTS: Final = 50_000  # addresses times ports of one Service: every node has a rule for each
 
 
 def validate(request: Request, view: View) -> ApiError | None:
@@ -26,6 +29,10 @@ def validate(request: Request, view: View) -> ApiError | None:
             "spec.externalIPs, and use a Service of type LoadBalancer or NodePort"
         )
     ports, had = _ports(new), _external_ips(old)
+    if len(ports) * len(_external_ips(new)) > max(MAX_ENDPOINTS, len(_ports(old)) * len(had)):
+        return request.forbidden(
+            f"spec.externalIPs and spec.ports have more than {MAX_ENDPOINTS} combinations: list fewer"
+        )
     added_ports = ports - _ports(old)
     wanted = {address: added_ports if address in had else ports for address in _external_ips(new)}
     for document in view.objects("Service", "") if any(wanted.values()) else ():

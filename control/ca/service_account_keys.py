@@ -39,7 +39,7 @@ CA_ROTATION_FILE: Final = "ca-rotation.key"  # both CAs' keys, so that the token
 
 _CONTEXT: Final = b"steersman service-account tokens, key 1"
 _P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
-_PEM = re.compile(rb"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
+_PEM = re.compile(rb"-----BEGIN ([A-Z ]+)-----[^-]+(?:-[^-]+)*-----END \1-----", re.DOTALL)
 _ALGORITHMS: Final = {"secp256r1": "ES256", "secp384r1": "ES384", "secp521r1": "ES512"}
 
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey

@@ -75,8 +75,8 @@ def _uri(text: str) -> str | None:
 
 
 def _uuid(text: str) -> str | None:
-    pattern = r"[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{12}"
-    return None if re.fullmatch(pattern, text) else "does not match the UUID format"
+    match = re.fullmatch(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){3}-?[0-9a-fA-F]{12}", text)
+    return None if match else "does not match the UUID format"
 
 
 def _byte(text: str) -> str | None:

@@ -100,7 +100,7 @@ _SEMVER: Final = re.compile(
 def parse_semver(text: str, *, normalize: bool = False) -> Semver:
     """Parse a version. `normalize` accepts a leading "v", leading zeros and missing parts. Raises EvaluationError."""
     if normalize:
-        core, mark, rest = re.fullmatch(r"v?([^-+]*)([-+]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr]
+        core, mark, rest = re.match(r"v?([^-+]*)([-+]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr]
         parts = [part.lstrip("0") or "0" if part else "" for part in core.split(".")]
         text = ".".join([*parts, "0", "0"][: max(3, len(parts))]) + mark + rest
     match = _SEMVER.fullmatch(text)
@@ -175,7 +175,7 @@ def parse_duration(text: str) -> dt.timedelta:
 
 
 _IN_WORDS: Final = re.compile(r"\s*(?:\d+\s*[A-Za-zµ]+\s*)+")
-_NUMBER_AND_UNIT: Final = re.compile(r"(\d+)\s*([A-Za-zµ]+)")
+_NUMBER_AND_UNIT: Final = re.compile(r"(?<!\d)(\d+)\s*([A-Za-zµ]+)")
 # Each unit's length in seconds, its abbreviations, and the prefix of its longer spellings.
 _UNITS: Final = (
     (1e-9, ("ns",), "nano"),

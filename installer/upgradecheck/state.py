@@ -127,7 +127,7 @@ async def _summary(client: AsyncClient, node: str) -> Document | str:
         return metrics
     threads = Counter[str]()
     for text, count in re.findall(r"^container_threads\{(.*)\} (\S+)", metrics, re.MULTILINE):
-        labels = dict(re.findall(r'(\w+)="([^"]*)"', text))
+        labels = dict(re.findall(r'(?<!\w)(\w+)="([^"]*)"', text))
         if labels.get("container"):
             threads[f"pod/{labels['pod']} -n {labels['namespace']}"] += int(float(count))
     return {**json.loads(summary), "threads": threads}

@@ -50,7 +50,7 @@ class Answer(NamedTuple):
         return cls(outcome == "ok", float(ended), float(began), int(sent), int(failed), words)
 
 
-LINE = re.compile(r"(ok|FAILED) (\d+\.\d+) (\d+\.\d+) (\d+) (\d+) ?(.*)")
+LINE = re.compile(r"(ok|FAILED) (\d+\.\d+) (\d+\.\d+) (\d+) (\d{1,20}) ?(.*)")
 NO_ANSWER = Answer(True, 0.0, 0.0, 0, 0, "")
 
 

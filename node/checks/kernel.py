@@ -90,7 +90,7 @@ def read(release: str) -> Kernel:
             module: str(path)
             for parent in MODPROBE_DIRECTORIES
             for path in Path(parent).glob("*.conf")
-            for module in re.findall(r"^\s*install\s+(\w+)\s+\S*/(?:true|false)\s*$", read_text(path), re.MULTILINE)
+            for module in re.findall(r"^[ \t]*install\s+(\w+)\s+\S*/(?:true|false)\s*$", read_text(path), re.MULTILINE)
         },
         loading_disabled=read_text("/proc/sys/kernel/modules_disabled").strip() == "1",
     )
@@ -104,8 +104,8 @@ def _read_config(release: str) -> dict[str, str] | None:
     text = text or read_text(f"/boot/config-{release}") or read_text(f"/lib/modules/{release}/config")
     if "CONFIG_" not in text:
         return None
-    options = "|".join(feature.option for feature in (*FEATURES, WIREGUARD))
-    return dict(re.findall(rf"\nCONFIG_({options})=([ym])", f"\n{text}"))
+    options = [feature.option for feature in (*FEATURES, WIREGUARD)]
+    return dict(re.findall(rf"\nCONFIG_({'|'.join(map(re.escape, options))})=([ym])", f"\n{text}"))
 
 
 def judge(kernel: Kernel, system: System) -> list[Finding]:
@@ -174,7 +174,7 @@ def _missing(state: _State, features: list[Feature], kernel: Kernel, system: Sys
         case _State.BLOCKED:
             files = " ".join(sorted({kernel.blocked[module] for module in modules}))
             cause = f"{subject} disabled in {files}"
-            fix = rf"sudo sed -i -E '/^\s*install\s+({'|'.join(modules)})\s/d' {files}"
+            fix = rf"sudo sed -i -E '/^[ \t]*install\s+({'|'.join(modules)})\s/d' {files}"
         case _:
             cause = f"{subject} not loaded, and kernel.modules_disabled forbids loading modules"
             fix = rf"printf '%s\n' {' '.join(modules)} | sudo tee /etc/modules-load.d/steersman.conf && sudo reboot"

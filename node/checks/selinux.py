@@ -17,7 +17,9 @@ AUDIT_LOG: Final = Path("/var/log/audit/audit.log")
 TAIL_BYTES: Final = 1 << 20
 RECENT: Final = dt.timedelta(hours=1)
 PROGRAMS: Final = ("containerd", "runc", "slirp4netns", "steer")  # prefixes of process names
-_DENIAL: Final = re.compile(r'audit\((\d+)\.[^)]*\): avc:\s+denied\s+\{ ([^}]*) \}.*? comm="([^"]+)".* permissive=0')
+_DENIAL: Final = re.compile(
+    r'audit\((\d+)\.[\d:]*\): avc:\s+denied\s+\{ ([\w ]*) \}[^{\n]{0,100}? comm="([^"]+)".{0,1024} permissive=0'
+)
 
 
 @dataclass(frozen=True, slots=True)

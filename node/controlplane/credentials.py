@@ -234,7 +234,7 @@ def _renewed_identity(identity: Identity, key: bytes, response: node_pb2.JoinRes
 
 
 def _hashes(cas: bytes) -> list[str]:
-    certificates = re.findall(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", cas.decode(), re.DOTALL)
+    certificates = re.findall(f"{ssl.PEM_HEADER}[^-]*{ssl.PEM_FOOTER}", cas.decode(), re.DOTALL)
     return [hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest() for pem in certificates]
 
 

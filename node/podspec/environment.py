@@ -29,7 +29,8 @@ from steersman.types.core import (
 )
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 
-_REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)\))")
+MAX_SIZE = 6 << 20  # characters of the variables, or of the arguments: Linux starts no program with more
+_REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)(\))?)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['([^']+)'\]")
 _BAD_NAME = re.compile(r"[^ -<>-~]|^$")  # all but printable ASCII without "=" (relaxed since Kubernetes 1.34)
 
@@ -60,13 +61,29 @@ class Surroundings:
     resumed: bool = False  # an earlier agent has set up the pod's volumes, and its containers may be running
 
 
-def expand(text: str, variables: Mapping[str, str]) -> str:
-    """Replace `$(NAME)` references."""
+class _Budget:
+    """Stops the work before it exhausts the agent's memory. Each variable can double the size of the previous one."""
+
+    def __init__(self) -> None:
+        self._left = MAX_SIZE
+
+    def spend(self, text: str) -> str:
+        self._left -= len(text)
+        if self._left < 0:
+            raise ConfigError(
+                f"the environment or the arguments exceed {MAX_SIZE >> 20} MiB: mount large values as files"
+            )
+        return text
+
+
+def expand(text: str, variables: Mapping[str, str], budget: _Budget | None = None) -> str:
+    """Replace `$(NAME)` references. Raises ConfigError if the result is too large."""
+    spend = (budget or _Budget()).spend
 
     def replacement(match: re.Match[str]) -> str:
-        if match.group() == "$$":
-            return "$"
-        return variables.get(match.group(1), match.group())
+        if not match[2]:  # an escape, or the rest of the text after an unclosed "$("
+            return match.group().replace("$$", "$")
+        return spend(variables.get(match.group(1), match.group()))
 
     return _REFERENCE.sub(replacement, text)
 
@@ -80,7 +97,7 @@ def sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
     if not mount.sub_path_expr:
         return mount.sub_path
     for reference in _REFERENCE.finditer(mount.sub_path_expr):
-        if reference.group() != "$$" and reference.group(1) not in variables:
+        if reference[2] and reference.group(1) not in variables:
             raise ConfigError(f'missing value for "{reference.group(1)}"')
     path = expand(mount.sub_path_expr, variables)
     if path.startswith("/"):
@@ -207,6 +224,7 @@ def environment(pod: Pod, container: Container, surroundings: Surroundings) -> d
         ConfigError: a required ConfigMap, Secret, key or field is missing.
     """
     variables = service_environment(surroundings.services.values(), pod.namespace, links=pod.spec.enable_service_links)
+    budget = _Budget()
     for source in container.env_from:
         data: Mapping[str, str] = {}
         if source.config_map_ref is not None:
@@ -222,17 +240,17 @@ def environment(pod: Pod, container: Container, surroundings: Surroundings) -> d
             elif not source.secret_ref.optional:
                 raise ConfigError(f'secret "{source.secret_ref.name}" not found')
         variables |= {
-            source.prefix + key: value
+            source.prefix + key: budget.spend(value)
             for key, value in sorted(data.items())
-            if not _BAD_NAME.search(source.prefix + key)
+            if not _BAD_NAME.search(budget.spend(source.prefix + key))
         }
     for variable in container.env:
         if variable.value_from is None:
-            variables[variable.name] = expand(variable.value, variables)
+            variables[variable.name] = expand(variable.value, variables, budget)
         else:
             value = _value_from(pod, container, variable.value_from, surroundings)
             if value is not None:
-                variables[variable.name] = value
+                variables[variable.name] = budget.spend(value)
     for name, value in variables.items():
         if "\0" in value:
             raise ConfigError(f"environment variable {name} contains a NUL byte, which is not allowed")
@@ -241,7 +259,8 @@ def environment(pod: Pod, container: Container, surroundings: Surroundings) -> d
 
 def command_line(container: Container, variables: Mapping[str, str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return `command` and `args` with references expanded. An empty result means the image's default."""
+    budget = _Budget()
     return (
-        tuple(expand(part, variables) for part in container.command),
-        tuple(expand(part, variables) for part in container.args),
+        tuple(expand(part, variables, budget) for part in container.command),
+        tuple(expand(part, variables, budget) for part in container.args),
     )

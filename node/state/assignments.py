@@ -33,7 +33,7 @@ from steersman_common.trash import TrashedVolume
 log = logging.getLogger(__name__)
 
 SaveObject = Callable[[str, str, bytes | None], None]  # kind, key, the document; None: it is gone
-_KEY = re.compile(r'(?<=["/])[^"/]+/[^"/]+(?=")')  # in JSON: "namespace/name" or "Kind/namespace/name"
+_KEY = re.compile(r'(?<=["/])[^"/]{1,253}/[^"/]+(?=")')  # in JSON: "namespace/name" or "Kind/namespace/name"
 KINDS: dict[str, type[KubeObject]] = {
     kind.KIND: kind
     for kind in (

@@ -60,7 +60,7 @@ def read(path: Path) -> Validity:
 
 def validity_of_pem(text: str) -> Validity:
     """The validity of the first certificate in PEM text. Raises ValueError."""
-    block = re.search(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", text, re.DOTALL)
+    block = re.search(f"{ssl.PEM_HEADER}[^-]*{ssl.PEM_FOOTER}", text, re.DOTALL)
     if block is None:
         raise ValueError("it contains no PEM certificate")
     return validity_of(ssl.PEM_cert_to_DER_cert(block[0]))

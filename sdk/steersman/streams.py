@@ -36,6 +36,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 CHUNK = FRAME_BYTES
+_SPECIAL_ON_WINDOWS = re.compile(
+    r'[\\:*?"<>|\x00-\x1f]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|com\d|lpt\d) *(\.|$)', re.IGNORECASE
+)
 _TAR_BUFFER_BYTES = 64 << 10  # as much as a pipe holds
 
 MessageCallback = Callable[[str], None]
@@ -314,8 +317,7 @@ def _without_shared_write(member: tarfile.TarInfo) -> tarfile.TarInfo:
 
 def _is_plain_name(name: str) -> bool:
     """Whether a file can have this name here. On Windows, some names mean another directory, a stream or a device."""
-    special = r'[\\:*?"<>|\x00-\x1f]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|com\d|lpt\d) *(\.|$)'
-    return name != ".." and not (sys.platform == "win32" and re.search(special, name, re.IGNORECASE))
+    return name != ".." and not (sys.platform == "win32" and _SPECIAL_ON_WINDOWS.search(name))
 
 
 async def _send_written(write: Callable[[IO[bytes]], None], send: Send) -> None:

@@ -53,16 +53,16 @@ class NamespaceCopy:
             if local.PROVISIONED_BY in volume["metadata"].get("annotations", {})
         }
         services = [service["metadata"] for service in of_kind(saved, "Service")]
-        names = "|".join(service["name"] for service in services if service["namespace"] == original) or "(?!)"
+        names = [service["name"] for service in services if service["namespace"] == original]
         # Matches the original namespace in DNS names, service account names, settings, command lines and API paths.
         self._reference = re.compile(
-            rf"""( \.(?={original}\.svc\b)
-                 | (?<![\w-])(?:{names})\.(?!{original}\.\w)
+            rf"""( \.(?={re.escape(original)}\.svc\b)
+                 | (?<![\w-])(?:{"|".join(map(re.escape, names)) or "(?!)"})\.(?!{re.escape(original)}\.\w)
                  | system:serviceaccounts?:
                  | (?i:namespaces?)["']?[ ]*[=:][ ]*["']?
-                 | (?:--namespace|\b(?:kubectl|helm|steer)\b[^;|&\n]*?[ ]-n)[ =]+["']?
+                 | (?:--namespace|\b(?:kubectl|helm|steer)\b[^;|&\n]{{0,1000}}?[ ]-n)[ =]+["']?
                  | /namespaces/
-                 ){original}(?![\w-])""",
+                 ){re.escape(original)}(?![\w-])""",
             re.VERBOSE,
         )
 

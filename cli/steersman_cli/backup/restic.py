@@ -41,7 +41,7 @@ LOCKED: Final = "repository is already locked"
 LOCK_WAIT_S: Final = 60  # how long to wait for another process to release its lock
 LOCK_POLL_S: Final = 5
 NO_REPOSITORY: Final = re.compile(
-    "unable to open config file.*(no such file|does not exist|cannot find)", re.IGNORECASE
+    "unable to open config file.{0,1000}(no such file|does not exist|cannot find)", re.IGNORECASE
 )
 NO_KEY: Final = "wrong password or no key found"
 STACK_FRAME: Final = re.compile(r"(github\.com/|golang\.org/|runtime\.|main\.)\S+$|\S+\.(go|s):\d+$")

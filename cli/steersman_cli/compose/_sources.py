@@ -13,7 +13,7 @@ from steersman.texts import decoded, read_text
 from steersman_cli.compose import _limits
 
 _MERGE_TAG: Final = re.compile(r"!(reset|override)\b")  # YAML tags that only Compose files have
-_COMMENT: Final = re.compile(rb"(?m)(^|\s)#.*$")
+_COMMENT: Final = re.compile(rb"(?m)(^|\s)#.*")
 
 
 def locate(files: Sequence[Path], path: Sequence[str]) -> str:

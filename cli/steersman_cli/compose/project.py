@@ -16,6 +16,9 @@ from typing import Any, Final
 from steersman.deprecation import renamed_names
 from steersman_cli.compose import _limits, _program, _sources
 
+RESTART_POLICY = "no|always|unless-stopped|on-failure(:[0-9]+)?"
+RESTART_CONDITION = "none|no|any|always|unless-stopped|on-failure"
+
 DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 TIMEOUT_S: Final = 60.0
 _OUT_OF_MEMORY: Final = re.compile(r"^fatal error: .*(out of|cannot allocate) memory", re.MULTILINE)  # Go's runtime
@@ -128,7 +131,7 @@ def load(
 
 def _with_unknown_key(message: str, files: Sequence[Path]) -> str:
     """Reword docker-compose's message for a key that its schema does not have, and add the key's line."""
-    unknown = re.search(r"(\S+) false schema", message)
+    unknown = re.search(r"(?<!\S)(\S+) false schema", message)
     if unknown is None:
         return message
     path = unknown[1].split(".")
@@ -140,8 +143,8 @@ def _check_restart_policies(project: Project) -> None:
     for name, service in project.services.items():
         deployed = ((service.get("deploy") or {}).get("restart_policy") or {}).get("condition")
         for path, value, valid in (
-            (("restart",), service.get("restart"), "no|always|unless-stopped|on-failure(:[0-9]+)?"),
-            (("deploy", "restart_policy", "condition"), deployed, "none|no|any|always|unless-stopped|on-failure"),
+            (("restart",), service.get("restart"), RESTART_POLICY),
+            (("deploy", "restart_policy", "condition"), deployed, RESTART_CONDITION),
         ):
             if value and not re.fullmatch(valid, value):
                 choices = valid.partition("(")[0].replace("|", ", ")

@@ -10,7 +10,7 @@ from steersman_cli.compose.notes import Notes
 
 Document = dict[str, Any]
 
-_CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(.+?)\s*")
+_CONSTRAINT: Final = re.compile(r"\s*([\w.\-/]+)\s*(==|!=)\s*(\S(?:.*\S)?)\s*")
 _SUPPORTED_KEYS: Final = frozenset(
     ("endpoint_mode", "labels", "mode", "placement", "replicas", "resources", "restart_policy", "update_config")
 )

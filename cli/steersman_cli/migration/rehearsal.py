@@ -72,7 +72,7 @@ async def rehearse(client: AsyncClient, plan: Plan) -> None:
         forecast = await simulation.foretell()
         pods = [pod for chosen in plan.namespaces for pod in (await simulation.client.list("pods", chosen)).items]
     for pod in (*forecast.pending, *(refused for refused in forecast.refused if refused.kind == "Pod")):
-        subject = re.sub(r"\.[^/]*/", "/", pod.workload) or f"pod/{pod.name}"
+        subject = re.sub(r"\.[^/]{0,253}/", "/", pod.workload) or f"pod/{pod.name}"
         if pod.namespace in plan.namespaces:
             plan.note(Level.PROBLEM, f"{pod.namespace}/{subject}", f"a pod would not start: {pod.reason}")
     choose_nodes(plan, pods)

@@ -74,7 +74,7 @@ KEYS: Final = {
         Key(INGRESS, ROUTER + "(?i:tls)", WORKS, values="(?i:true|false|)"),
         Key(INGRESS, ROUTER + "(?i:pathmatcher)", WORKS, values="Path|PathPrefix|PathRegexp"),
         Key(INGRESS, ROUTER + "(?i:pathmatcher)", CLOSED, "use Path, PathPrefix or PathRegexp"),
-        Key(INGRESS, r"traefik\.(?i:.*middleware.*|frontend\.(auth|whitelist).*)", CLOSED, USE_ANNOTATIONS),
+        Key(INGRESS, r"traefik\.(?i:.{0,317}middleware.*|frontend\.(auth|whitelist).*)", CLOSED, USE_ANNOTATIONS),
         Key(INGRESS, ROUTER + r"(?i:tls\.options)", CLOSED, USE_GATEWAY_TLS),
         Key(INGRESS, ROUTER + r"(?i:tls\.(certresolver|domains\..*))", IGNORED, USE_ACME),
         Key(INGRESS, ROUTER + "(?i:priority)", IGNORED, "an exact path has priority, and then the longest path"),
@@ -91,7 +91,7 @@ KEYS: Final = {
         Key(SERVICE, BACKEND + "(?i:passhostheader)", None, values="true"),
         Key(SERVICE, BACKEND + "(?i:passhostheader)", IGNORED, f"set {NGINX}upstream-vhost on the Ingress"),
         Key(SERVICE, BACKEND + "(?i:nativelb|nodeportlb)", IGNORED, "the proxies always connect to the pods"),
-        Key(ANYWHERE, rf"{VERSION_1}.*|(.*\.)?traefik\.(io|containo\.us)/.*|traefik\.[^/]*", IGNORED, SEE_DOCS),
+        Key(ANYWHERE, rf"{VERSION_1}.*|([^/]*\.)?traefik\.(io|containo\.us)/.*|traefik\.[^/]*", IGNORED, SEE_DOCS),
     ),
     METALLB: (
         Key(SERVICE, METAL + "(loadBalancerIPs|allow-shared-ip)", WORKS),
@@ -114,7 +114,7 @@ KEYS: Final = {
     COREDNS: (Key(ANYWHERE, r"coredns\.io/.*", IGNORED, USE_DNS),),
     FLANNEL: (Key(ANYWHERE, r"flannel\.alpha\.coreos\.com/.*", IGNORED, USE_NETWORK),),
     HELM_CONTROLLER: (Key(ANYWHERE, r"(helmcharts\.)?helm\.cattle\.io/.*", IGNORED, SEE_DOCS),),
-    K3S: (Key(ANYWHERE, r"(.*\.)?k3s\.(cattle\.)?io/.*", IGNORED, SEE_DOCS),),
+    K3S: (Key(ANYWHERE, r"([^/]*\.)?k3s\.(cattle\.)?io/.*", IGNORED, SEE_DOCS),),
 }
 
 # The project of each API group, and the remedy for kinds that are not in KINDS.

@@ -26,8 +26,8 @@ REDIRECTS: Final = (301, 302, 303, 307, 308)
 ANONYMOUS: Final = Credentials()
 
 # A scheme's parameters are words or quoted strings (RFC 9110, 11.6.1).
-_PARAMETER = re.compile(r'([\w-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))')
-_SCHEME = re.compile(r"(?:^|,)\s*(Basic|Bearer|Digest|Negotiate)(?=\s|,|$)", re.IGNORECASE)
+_PARAMETER = re.compile(r'(?<![\w-])([\w-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))')
+_SCHEME = re.compile(r"(?:^|,)\s{0,100}(Basic|Bearer|Digest|Negotiate)(?=\s|,|$)", re.IGNORECASE)
 
 
 def parse_challenges(headers: Sequence[str]) -> list[tuple[str, dict[str, str]]]:

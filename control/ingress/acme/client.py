@@ -194,7 +194,7 @@ def _refused_hosts(error: messages.Error, hosts: Collection[str]) -> dict[str, s
     """
     if error.subproblems:
         return {problem.identifier.value: _describe(problem) for problem in error.subproblems if problem.identifier}
-    words = re.findall(r"[-\w.]*\w", error.detail or "") if error.code in ("rejectedIdentifier", "caa") else []
+    words = re.findall(r"[-\w.]{0,253}\w", error.detail or "") if error.code in ("rejectedIdentifier", "caa") else []
     return {host: _describe(error) for host in hosts if host in words}
 
 

@@ -27,7 +27,7 @@ def from_flags(email: str, directory: str, ca_file: Path | None) -> AcmeSettings
         if directory or ca_file:
             raise ValueError("--acme-directory and --acme-ca-file require --acme-email")
         return None
-    if not re.fullmatch(r"[^@\s,:]+@[^@\s,]+\.[^@\s,]+", email):
+    if not re.fullmatch(r"[^@\s,:]+@[^@\s,.]+\.[^@\s,]+", email):
         raise ValueError(f"--acme-email {email!r} is not one e-mail address")
     if directory and not directory.startswith("https://"):
         raise ValueError(f"--acme-directory {directory!r} must begin with https://")

@@ -16,7 +16,7 @@ CHALLENGES: Final = "/.well-known/acme-challenge"  # an ACME CA requests this pa
 HSTS_MAX_AGE_S: Final = 31_536_000
 ANYWHERE: Final = ("0.0.0.0/0", "::/0")
 LIMIT_STATUSES: Final = (403, 429, 503)
-OBJECT_KEY: Final = Syntax(re.compile(r"[-a-z0-9]+/[a-z0-9][-.a-z0-9]{0,252}"), "of the form NAMESPACE/NAME")
+OBJECT_KEY: Final = Syntax(re.compile(r"[-a-z0-9]{1,63}/[a-z0-9][-.a-z0-9]{0,252}"), "of the form NAMESPACE/NAME")
 # Keys that set the default of an annotation.
 ANNOTATION_DEFAULTS: Final = frozenset(
     (

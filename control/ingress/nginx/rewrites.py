@@ -14,7 +14,7 @@ from control.ingress.nginx.values import Annotations, split_url
 from steersman.types.proxy import Redirect, Rewrite, Route
 
 OWN_ORIGIN: Final = "${scheme}://${http_host}"
-URL: Final = re.compile(r"(https?|\$\{scheme\})://([^/?#]+?)(?::([0-9]{1,5}))?((?:[/?#]|\$\{\d\}).*)?")
+URL: Final = re.compile(r"(https?|\$\{scheme\})://([^/?#]{1,1000}?)(?::([0-9]{1,5}))?((?:[/?#]|\$\{\d\}).*)?")
 GROUP: Final = re.compile(r"\$\{([0-9])\}")
 # Matches a target's reference to the request's query, which is kept anyway.
 OWN_QUERY: Final = re.compile(r"(\$\{is_args\}|\?)\$\{(args|query_string)\}\??$")

@@ -35,7 +35,7 @@ class Syntax(NamedTuple):
 TOKEN: Final = Syntax(re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+"), "a single word of letters, digits and hyphens")
 HOST: Final = Syntax(re.compile(r"[!-~]{1,255}"), "a host name of at most 255 ASCII characters")
 CIDR: Final = Syntax(re.compile(r"[0-9a-fA-F.:/]+"), "a CIDR")
-SECRET_NAME: Final = Syntax(re.compile(r"([-a-z0-9]+/)?[a-z0-9][-.a-z0-9]{0,252}"), "the name of a Secret")
+SECRET_NAME: Final = Syntax(re.compile(r"([-a-z0-9]{1,63}/)?[a-z0-9][-.a-z0-9]{0,252}"), "the name of a Secret")
 BOOLEANS: Final = {"true": True, "t": True, "1": True, "false": False, "f": False, "0": False}  # as Go reads them
 NO_DEFAULTS: Final[Mapping[str, str]] = MappingProxyType({})
 

@@ -18,6 +18,7 @@ from steersman.types import Pod, Service
 from steersman.types.core import Container, Volume, VolumeMount
 
 MAX_QUOTE_LENGTH: Final = 160  # characters
+MAX_LINE_LENGTH: Final = 2048  # characters of a line that are examined
 RECENT_LINES: Final = 8  # only the last lines are searched, because the program survived any earlier error
 _ERROR: Final = re.compile(
     r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|invalid|unable|cannot|can't|could ?n[o']t|"
@@ -27,7 +28,7 @@ _ERROR: Final = re.compile(
 )
 _STACK_FRAME: Final = re.compile(r"\s+(?:at |File |from |/)|\s*(?:goroutine |Traceback )")
 _COLOUR: Final = re.compile(r"\x1b\[[0-9;]*m")
-_PATH: Final = re.compile(r"(?<![\w/:.])/[\w./-]*\w")
+_PATH: Final = re.compile(r"(?<![\w/:.])/[\w./-]{0,512}\w")
 
 
 class Failure(NamedTuple):
@@ -57,9 +58,15 @@ def error_line(lines: Sequence[str]) -> str:
     >>> error_line(["Error: no such table", "    at Object.fail (db.js:1)", "bye"])
     'Error: no such table'
     """
-    plain = (_COLOUR.sub("", line) for line in reversed(lines))
+    plain = (_COLOUR.sub("", _shortened(line)) for line in reversed(lines))
     recent = [line.strip() for line in plain if line.strip() and not _STACK_FRAME.match(line)][:RECENT_LINES]
     return next(filter(_ERROR.search, recent), "")
+
+
+def _shortened(line: str) -> str:
+    """Keep both ends of a long line, because an error's cause often comes last."""
+    half = MAX_LINE_LENGTH // 2
+    return line if len(line) <= MAX_LINE_LENGTH else f"{line[:half]} … {line[-half:]}"
 
 
 def quoted(line: str) -> str:

@@ -385,7 +385,7 @@ class _Container:
             clue := clues.hidden_file(self.view, self.pod, self.container, self.workload, program)
         ):
             return f"{program} does not exist: {clue.cause}", clue.remedy
-        target = re.search(r'to rootfs at "([^"]+)".*read-only file system', message)
+        target = re.search(r'to rootfs at "([^"]+)".{0,1000}read-only file system', message)
         parent = target[1].rpartition("/")[0] if target else ""
         if target and (covering := clues.mount_of(self.pod, self.container, parent)):
             return (

@@ -20,7 +20,7 @@ _UNRESOLVED: Final = re.compile(
     re.IGNORECASE,
 )
 _CONNECTION: Final = re.compile(r"connect|refused|timed? ?out|unreachable|waiting for", re.IGNORECASE)
-_HOST: Final = re.compile(r"[a-z0-9][a-z0-9.-]*[a-z0-9]")
+_HOST: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,251}[a-z0-9]")
 
 
 def followed(view: View, namespace: str, explanation: Explanation) -> Explanation:

@@ -63,7 +63,7 @@ def _respelled(
             source
             for mapping in mappings(node)
             for field, source in mapping.items()
-            if re.fullmatch(f"{kind}(Ref|KeyRef)?", field, re.IGNORECASE) and isinstance(source, dict)
+            if re.fullmatch(f"{re.escape(kind)}(Ref|KeyRef)?", field, re.IGNORECASE) and isinstance(source, dict)
             if name in (source.get("name"), source.get("secretName")) and key in ("", source.get("key"))
         ]
         for source in sources:

@@ -18,17 +18,19 @@ from steersman import quantity
 
 Document = dict[str, Any]
 Explainer = Callable[[View, str, "re.Match[str]"], Reason]
+MAX_MESSAGE_LENGTH: Final = 8192  # characters that are examined
 WEBHOOK_KINDS: Final = ("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")
 _NO_ACCOUNT: Final = re.compile(r"error looking up service account (?P<account>[^:\s]+)")
 _QUOTA_NAME: Final = re.compile(r"(?:exceeded|failed) quota: (?P<quota>[^,:]+)")
 _QUOTA_EXCEEDED: Final = re.compile(
-    r"exceeded quota: (?P<quota>[^,]+), requested: (?P<asked>.+?), used: (?P<used>.+?), limited: (?P<most>.+)"
+    r"exceeded quota: (?P<quota>[^,\s]+), requested: (?P<asked>\S+), used: (?P<used>\S+), limited: (?P<most>.+)"
 )
 _WEBHOOK_NAME: Final = re.compile(r'(?:admission|failed calling) webhook "(?P<hook>[^"]+)"')
 
 
 def reason(view: View, namespace: str, message: str) -> Reason:
     """Return the cause and the remedy for an API error message. An unknown message is only quoted."""
+    message = message[:MAX_MESSAGE_LENGTH]
     for pattern, explain in _EXPLAINERS:
         if match := pattern.search(message):
             return explain(view, namespace, match)
@@ -190,12 +192,15 @@ _EXPLAINERS: Final[tuple[tuple[re.Pattern[str], Explainer], ...]] = (
     (re.compile(r'violates PodSecurity "(?P<level>[^"]+)": (?P<why>.*)', re.DOTALL), _pod_security),
     (
         re.compile(
-            r'\S+requests: Invalid value: "(?P<request>[^"]+)": must be less than or equal to (?P<resource>\S+) limit of '
+            r'\Srequests: Invalid value: "(?P<request>[^"]+)": must be less than or equal to (?P<resource>\S+) limit of '
             r"(?P<limit>[\w.]*\w)"
         ),
         _above_default_limit,
     ),
     (re.compile(r" is invalid: (?P<why>.*)", re.DOTALL), _invalid),
     (re.compile(r"strict decoding error: (?P<why>.*)", re.DOTALL), _invalid),
-    (re.compile(r"(?P<why>(?:maximum|minimum) \S+ usage per .*|\S+ max limit to request ratio per .*)"), _limit_range),
+    (
+        re.compile(r"(?P<why>(?:maximum|minimum) \S+ usage per .*|\S{1,317} max limit to request ratio per .*)"),
+        _limit_range,
+    ),
 )

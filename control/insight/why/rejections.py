@@ -32,7 +32,7 @@ def delayed(pod: Pod, events: Sequence[Event], workload: str) -> Explanation | N
 
 def _reason(pod: Pod, message: str, workload: str) -> Reason:
     node = pod.spec.node_name
-    if sysctl := re.search(r'forbidden sysctl: "(.+?)"', message):
+    if sysctl := re.search(r'forbidden sysctl: "([^"]+)"', message):
         cause = f"node {node} does not allow the sysctl {sysctl[1]}"
         if flag := re.search(r"--allowed-unsafe-sysctls=\S+", message):
             return cause, (

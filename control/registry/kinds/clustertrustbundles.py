@@ -15,7 +15,7 @@ from control.registry.tables import created
 
 BUNDLE_LIMIT: Final = 1 << 20  # bytes
 # A block cannot contain another block's marker, so the text is scanned once, however many blocks are unterminated.
-_BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\n[^-]*(?:-(?!----)[^-]*)*-----END \1-----")
+_BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\n[^-]*(?:-{1,4}[^-]+)*-----END \1-----")
 
 
 def _name_problem(value: str) -> str | None:

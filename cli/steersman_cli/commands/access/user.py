@@ -216,7 +216,7 @@ def revoke(session: Session, name: str, only: Path | None, keep: Path | None, ou
 
 def _certificate_in(path: Path) -> bytes:
     """The first certificate of a file, so that a private key beside it is not sent."""
-    block = re.search(rb"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", path.read_bytes(), re.DOTALL)
+    block = re.search(rb"-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----", path.read_bytes())
     if block is None:
         raise click.ClickException(f"{path} contains no PEM certificate")
     return block[0]

@@ -72,7 +72,7 @@ def _parse_remote_path(text: str) -> tuple[str, str, str] | None:
     if not colon or text.startswith((".", "/")) or prefix.count("/") > 1:
         return None
     # A Windows drive letter. For a pod named "c", write NAMESPACE/c:PATH.
-    if sys.platform == "win32" and re.fullmatch(r"[A-Za-z]|.*\\.*", prefix):
+    if sys.platform == "win32" and re.fullmatch(r"[A-Za-z]|[^\\]*\\.*", prefix):
         return None
     namespace, _, pod = prefix.rpartition("/")
     return namespace, pod, path

@@ -30,7 +30,7 @@ TEST_EVENTS = frozenset({"test", "test-success"})
 HOOK_EVENTS = TEST_EVENTS | {
     f"{time}-{action}" for time in ("pre", "post") for action in ("install", "upgrade", "rollback", "delete")
 }
-_SEPARATOR = re.compile(r"(?:\A|\s*\n)---\s*", re.ASCII)
+_SEPARATOR = re.compile(r"(?:\A|\s{0,1000}\n)---\s*", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,7 @@ def as_text(manifests: Sequence[Manifest]) -> str:
 
 def only(text: str, patterns: Iterable[str]) -> str:
     """The documents of a stream whose templates match the patterns of `--show-only`. Raises ChartError."""
-    sources = [(re.search(r"# Source: [^/]+/(.+)", document), document) for document in _documents(text)]
+    sources = [(re.search(r"# Source: [^/]{1,255}/(.+)", document), document) for document in _documents(text)]
     selected = []
     for pattern in patterns:
         matching = [document for source, document in sources if source and _matches(source[1], pattern)]

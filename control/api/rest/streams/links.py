@@ -15,7 +15,7 @@ _GZIP: Final = 16 + zlib.MAX_WBITS
 
 # Comments, scripts and styles are skipped: what looks like a tag in them is not one.
 _TAG: Final = re.compile(
-    rb"<!--.*?-->|<(?P<raw>script|style)\b[^>]*>.*?(?=</(?P=raw)|\Z)|<[a-z][^>]*>", re.DOTALL | re.IGNORECASE
+    rb"<!--(?:(?!-->).)*+|<(?P<raw>script|style)\b(?:(?!</(?P=raw)).)*+|<[a-z][^>]*>?", re.DOTALL | re.IGNORECASE
 )
 _LINK: Final = re.compile(
     rb"""(\s(?:action|background|cite|classid|codebase|data|formaction|href|icon|longdesc|manifest|poster|profile|src
@@ -36,7 +36,7 @@ def with_prefix(page: bytes, prefix: str) -> bytes:
         text = match.group()
         if text.startswith(b"<!--"):
             return text
-        end = text.index(b">") + 1  # only the opening tag, not a script's body
+        end = text.find(b">") + 1  # only the opening tag, not a script's body
         return _LINK.sub(lambda link: link.group() + encoded_prefix, text[:end]) + text[end:]
 
     return _TAG.sub(rewrite_tag, page)

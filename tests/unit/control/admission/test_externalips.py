@@ -26,3 +26,10 @@ def test_a_port_in_use(address, namespace, before, after, outcome):
     request = Request(UPDATE, REGISTRY.find(kind="Service"), service(after), service(before))
     refusal = externalips.validate(request, View(objects=lambda *_: [HOLDER]))
     assert ("refused" if refusal else "warned" if request.warnings else "") == outcome
+
+
+def test_addresses_times_ports_are_limited_unless_they_are_stored():
+    spec = {"externalIPs": [f"192.0.2.{n}" for n in range(250)], "ports": [{"port": n} for n in range(1, 202)]}
+    service, resource = {"metadata": {"name": "web"}, "spec": spec}, REGISTRY.find(kind="Service")
+    assert "combinations" in externalips.validate(Request(UPDATE, resource, service), View()).message
+    assert externalips.validate(Request(UPDATE, resource, service, service), View()) is None

@@ -130,3 +130,16 @@ def test_without_service_links_only_the_api_is_announced(pod: Any) -> None:
 def test_command_and_args_see_the_variables(pod: Any) -> None:
     found = Pod.from_dict(pod(containers=[{"name": "c", "command": ["run", "$(A)"], "args": ["$(B)"]}]))
     assert command_line(found.spec.containers[0], {"A": "x"}) == (("run", "x"), ("$(B)",))
+
+
+def test_an_unclosed_reference_stays_as_it_is() -> None:
+    assert expand("$(A) $(A $$ $(", {"A": "1"}) == "1 $(A $ $("
+
+
+@pytest.mark.parametrize(("doublings", "args"), [(24, []), (16, ["$(A)"] * 100)])
+def test_references_cannot_exhaust_the_memory(doublings: int, args: list[str]) -> None:
+    env = [{"name": "A", "value": "x"}, *[{"name": "A", "value": "$(A)$(A)"}] * doublings]
+    pod = Pod.from_dict({"spec": {"containers": [{"name": "c", "env": env, "args": args}]}})
+    (container,) = pod.spec.containers
+    with pytest.raises(ConfigError, match="exceed 6 MiB"):
+        command_line(container, environment(pod, container, around()))

@@ -25,7 +25,7 @@ DOCKER_KEY: Final = ".dockerconfigjson"
 _KEY: Final = re.compile(r"[-._a-zA-Z0-9]+")
 _VARIABLE: Final = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
 # Matches surrounding quotes and trailing comments, which shells and Docker Compose strip from a value.
-_QUOTES_OR_COMMENT: Final = re.compile(r"""(?P<comment>\s\#)|^(["']).*\2\s*$""")
+_QUOTES_OR_COMMENT: Final = re.compile(r"""^(?:(?:".*"|'.*')\s*$|.*?(?P<comment>\s\#))""")
 _HASH_LETTERS: Final = str.maketrans("013ae", "ghkmt")  # so that a hash never spells a word
 
 
