@@ -198,16 +198,14 @@ class PodNetwork:
         try:
             # Policies come first, before the pod can send or receive anything.
             await self._publish(lambda rules: rules.for_pod(pod_uid, addresses))
-            # These two use different threads, and the pod's containers start only after both.
-            await asyncio.gather(
-                running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay)),
-                self._check_sources(),
-            )
+            source_rules = asyncio.create_task(self._check_sources())  # in another thread than the link
+            await running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay))
         except NetworkError:
             if self._links.attachments.get(name) is attachment:
                 del self._links.attachments[name]
                 await self._forget(pod_uid)
             raise
+        await source_rules  # if this fails, no container starts, and the next attempt writes all rules
         if host_ports := [port for port in ports if port.host_port]:
             await self._publish(lambda rules: rules.for_host_ports(pod_uid, addresses, host_ports))
         metrics.ATTACH_SECONDS.observe(self._clock.monotonic() - began)
@@ -350,7 +348,7 @@ class PodNetwork:
             self._links.pod_gateway(running.underlay), peers_to_test(self.host.node_name, ready)
         )
         if failure is None:
-            return None
+            return self._rules.problem()
         suspects = await running.firewall.suspects(HOOKS[failure.check], failure.family)
         return diagnose(
             failure, suspects, self.host, running.underlay.name, running.underlay.mtu, encrypted=self._encrypted

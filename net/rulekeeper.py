@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from net import metrics
 from net.clusterstate import ClusterState
+from net.diagnosis import Problem
 from net.familyrules import FamilyRules
 from net.kernel import conntrack, guards
 from net.kernel.nft import NftError
@@ -100,8 +101,15 @@ class RuleKeeper:
 
     async def check_sources(self) -> None:
         """Apply the source rules of new pods. Those of detached pods do no harm, so they are removed only now."""
-        if commands := self._source_commands():
+        if (commands := self._source_commands()) or (self._needs_rewrite and self._cluster.informed):
             await self._commit(commands)
+
+    def problem(self) -> Problem | None:
+        """Return a problem if this kernel cannot check source addresses although the cluster asks for that."""
+        if guards.BRIDGE_TABLE in self._resources().syncer.unsupported and self.source_check.is_enabled:
+            cause = f"pods can forge their source addresses, because the kernel refuses the table {guards.BRIDGE_TABLE}"
+            return Problem("SourcesNotChecked", cause, "boot a kernel with CONFIG_NF_TABLES_BRIDGE")
+        return None
 
     def _source_commands(self) -> tuple[str, ...]:
         if not self._cluster.informed:

@@ -14,7 +14,7 @@ from net.kernel.ruleset import NO_RULES, Rules, RuleTable, nft_commands
 from net.plan import POD_ROLE, mac_of, pod_link
 from net.view import PolicyView
 from steersman_common.ipfamilies import family_of
-from steersman_common.podsources import CHECKED, allowed_sources
+from steersman_common.podsources import ALLOWED_SOURCES, CHECKED, allowed_sources
 
 
 class SourceCheck:
@@ -25,6 +25,11 @@ class SourceCheck:
         self._view = PolicyView()
         self._senders: dict[str, tuple[Sequence[str], Sequence[str]]] = {}  # by UID: addresses and allowed ranges
 
+    @property
+    def is_enabled(self) -> bool:
+        system = self._view.namespaces.get("kube-system")
+        return system is not None and system.metadata.annotations.get(CHECKED) == "true"
+
     def follow(self, view: PolicyView) -> None:
         """Use a view's pods and namespaces from now on, unless a newer view is known."""
         if view.number >= self._view.number:
@@ -32,14 +37,17 @@ class SourceCheck:
 
     def update(self, pod_addresses: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
         """Update the table for these pods, by UID, and return the commands that do the same in the kernel."""
-        namespaces, before, self._senders = self._view.namespaces, self._senders, {}
-        if (system := namespaces.get("kube-system")) and system.metadata.annotations.get(CHECKED) == "true":
+        before, self._senders = self._senders, {}
+        if self.is_enabled and pod_addresses:
             ranges = {
                 pod.uid: tuple(map(str, allowed_sources(namespace.metadata.annotations)))
                 for pod in self._view.pods.values()
-                if (namespace := namespaces.get(pod.namespace))
+                if (namespace := self._view.namespaces.get(pod.namespace))
+                and ALLOWED_SOURCES in namespace.metadata.annotations
             }
             self._senders = {uid: (addresses, ranges.get(uid, ())) for uid, addresses in pod_addresses.items()}
+        if self._senders == before:
+            return ()
         changed = {uid: _rules(uid, *sender) for uid, sender in self._senders.items() if before.get(uid) != sender}
         return self.table.apply(dict.fromkeys(before.keys() - self._senders.keys(), NO_RULES) | changed).commands
 

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from net.kernel import guards
+from net.kernel.ruleset import Table
 from net.plan import POD_ROLE, mac_of
 from steersman.types import Namespace
 from steersman_common.podsources import ALLOWED_SOURCES, CHECKED
@@ -112,3 +114,14 @@ async def test_in_a_lab_pods_reach_load_balancers_but_exchange_no_loopback_packe
     async with answering(world, server.netns, 8080, "server"):
         for client in (pod, server):
             assert (await world.in_netns(client.netns, tcp, "127.77.0.9", 80))[0] == "server"
+
+
+@pytest.mark.parametrize("ip_family", ["ipv4"])
+async def test_a_kernel_that_refuses_the_table_runs_pods_and_is_reported(world, monkeypatch):
+    refused = Table(guards.BRIDGE_TABLE, {}, {"set": "no_such_type"}, optional=True)
+    monkeypatch.setattr(guards, "bridge_table", lambda _rules: refused)
+    host = world.hosts[0]
+    world.ip("netns", "exec", host.netns, "nft", f"delete table {refused.name}")
+    await annotate(Cluster(world), "kube-system", CHECKED, "true")
+    await world.pod(host)
+    assert (await host.network.self_test()).reason == "SourcesNotChecked"
