@@ -243,7 +243,7 @@ class _Pull:
                 except grpc.aio.AioRpcError as error:
                     if wait_s is None or "locked" not in (error.details() or ""):
                         # The partial data may have caused the error.
-                        abort = content_pb2.AbortRequest(ref=_ingest(digest))
+                        abort = content_pb2.AbortRequest(ref=_ingest(digest, self._reuse.owner))
                         call = self._client.content.Abort(abort, metadata=self._metadata, timeout=10)
                         await ignoring(call, *grpc.StatusCode)
                         raise
@@ -254,7 +254,9 @@ class _Pull:
         call = self._client.content.Write(metadata=self._metadata)
 
         async def send(action: content_pb2.WriteAction.ValueType, **fields: Any) -> int:
-            await call.write(content_pb2.WriteContentRequest(action=action, ref=_ingest(digest), **fields))
+            await call.write(
+                content_pb2.WriteContentRequest(action=action, ref=_ingest(digest, self._reuse.owner), **fields)
+            )
             response = await call.read()
             if response is grpc.aio.EOF:
                 raise grpc.aio.AioRpcError(
@@ -356,6 +358,6 @@ class _Pull:
             )
 
 
-def _ingest(digest: str) -> str:
-    """Containerd's name for the unfinished write of some content."""
-    return f"pull-{digest}"
+def _ingest(digest: str, owner: str) -> str:
+    """Containerd's name for the unfinished write of some content. Only its owner can resume it."""
+    return f"pull-{digest}-{owner}"
