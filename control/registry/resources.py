@@ -19,6 +19,7 @@ from control.registry.context import STRICT, WARN
 from control.registry.fielderrors import ErrorList
 from control.registry.metadata import Format
 from control.registry.serialization import Serializer
+from steersman._kinds import find_kind
 from steersman.errors import ApiError, bad_request
 from steersman_common import foreign
 
@@ -369,9 +370,6 @@ class Registry:
         for resource in resources:
             for name in (resource.plural, resource.singular, *resource.short_names, resource.kind.lower()):
                 by_name.setdefault(name, resource)
-                if resource.group:
-                    by_name.setdefault(f"{name}.{resource.group}", resource)
-                    by_name.setdefault(f"{name}.{resource.version}.{resource.group}", resource)
         self.resources = resources
         self.by_prefix = {resource.prefix: resource for resource in reversed(resources) if not resource.virtual}
         self.has_virtual = any(resource.virtual for resource in resources)
@@ -394,20 +392,14 @@ class Registry:
         """
         if not kind and not name:
             raise bad_request("specify a kind such as Pod, or a resource such as pods")
-        if api_version:
-            if kind and (exact_match := self._by_kind.get((api_version, kind))):
-                return exact_match
-            for resource in self.resources:
-                if resource.api_version == api_version and (
-                    kind == resource.kind
-                    or name.lower()
-                    in (resource.plural, resource.singular, *resource.short_names, resource.kind.lower())
-                ):
-                    return resource
-        else:
-            resource_by_name = self._by_name.get((name or kind).lower())
-            if resource_by_name is not None and (not kind or kind == resource_by_name.kind):
-                return resource_by_name
+        if api_version and (exact_match := self._by_kind.get((api_version, kind))):
+            return exact_match
+        match = self._by_name.get((name or kind).lower())  # a fast path for a name without a group
+        if match is None or api_version not in ("", match.api_version):
+            # With an API version, as in a REST path, the name has no group.
+            match = None if api_version and "." in name else find_kind(name, self.resources, api_version)
+        if match is not None and (name or kind == match.kind):
+            return match
         message = f'no matches for kind "{kind}"' if kind else f'the server doesn\'t have a resource type "{name}"'
         message += f' in version "{api_version}"' if api_version else ""
         for resource in self.resources:

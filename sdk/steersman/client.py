@@ -5,7 +5,7 @@
             print(pod.name, pod.status.phase)
 
 A `kind` is a class such as `Pod`, which gives typed results, or a name, which gives dictionaries. A name may be written as
-"deployments", "deployment", "deploy", "Deployment", "deployments.apps" or "apps/v1/Deployment".
+for kubectl, such as "deployments", "deploy", "Deployment.apps" or "deployments.v1.apps", or as "apps/v1/Deployment".
 
 A `pod` is a pod's name, a workload or Service such as "deploy/web", or one of these as an object. Of several pods, a ready
 one is chosen.

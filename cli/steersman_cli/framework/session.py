@@ -13,6 +13,7 @@ import click
 
 from steersman import config as configuration
 from steersman._contexts import Login
+from steersman._kinds import find_kind
 from steersman.client import AsyncClient
 from steersman.v1 import objects_pb2 as pb
 from steersman_cli.framework.onechange import CommandTransport
@@ -76,18 +77,8 @@ class Session:
         Raises:
             click.ClickException: the cluster has no such kind, or not in the requested `api_version`.
         """
-        resource, _, rest = name.lower().partition(".")
-        version, _, versioned_group = rest.partition(".")
-        for info in await self.kinds(client):
-            group, _, served_version = info.api_version.rpartition("/")
-            if resource not in {info.plural, info.singular, info.kind.lower(), *info.short_names}:
-                continue
-            if api_version and info.api_version != api_version:
-                continue
-            if not rest or rest == group or group.startswith(f"{rest}."):
-                return info
-            if version == served_version and versioned_group in (group, ""):
-                return info
+        if info := find_kind(name, await self.kinds(client), api_version):
+            return info
         suffix = f" in {api_version}" if api_version else ""
         raise click.ClickException(f'the server doesn\'t have a resource type "{name}"{suffix}')
 

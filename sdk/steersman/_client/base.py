@@ -44,16 +44,15 @@ deferred_warnings: ContextVar[list[str] | None] = ContextVar("deferred_warnings"
 def type_of(kind: Kind) -> pb.Type:
     """Convert a class or a string to the API's type identifier.
 
-    A string may be a kind, plural, singular or short name, optionally with `.group`, or `group/version/kind`.
+    A string may be spelled as for kubectl, or as `group/version/kind`.
     """
     if not isinstance(kind, str):
         if not hasattr(kind, "KIND"):
             raise TypeError(f'kind must be a class such as Pod or a name such as "pods", not {kind!r}')
         return pb.Type(api_version=kind.API_VERSION, kind=kind.KIND)
-    head, slash, tail = kind.rpartition("/")
-    if slash:
-        return pb.Type(api_version=head, kind=tail) if tail[:1].isupper() else pb.Type(api_version=head, resource=tail)
-    return pb.Type(kind=kind) if kind[:1].isupper() else pb.Type(resource=kind)
+    api_version, _, name = kind.rpartition("/")
+    # The server takes an exact Kind first, and otherwise resolves the resource.
+    return pb.Type(api_version=api_version, kind=name if api_version and name[:1].isupper() else "", resource=name)
 
 
 def encode(obj: Typed | Document) -> bytes:

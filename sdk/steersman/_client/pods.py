@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from steersman import selectors
 from steersman._client.reads import Reads
+from steersman._kinds import find_kind
 from steersman._objects import (
     Typed,
 )
@@ -14,8 +15,11 @@ from steersman.errors import ApiError, Cause
 from steersman.manifests import Document
 from steersman.types import Pod, Service
 from steersman.types.meta import LabelSelector
+from steersman.v1.objects_pb2 import KindInfo
 
 PodReference = str | Typed | Document
+
+_POD = KindInfo(api_version="v1", kind="Pod", plural="pods", singular="pod", short_names=["po"])
 
 
 class Target(NamedTuple):
@@ -27,7 +31,7 @@ class Target(NamedTuple):
 
     @property
     def is_pod(self) -> bool:
-        return self.kind.lower() in ("po", "pod", "pods", "v1/pod")
+        return find_kind(self.kind.removeprefix("v1/"), [_POD]) is not None
 
 
 def target_of(client: Reads, reference: PodReference, namespace: str) -> Target:
