@@ -15,8 +15,8 @@ import msgspec
 from control import identity
 from control.api.local import LocalTransport
 from control.api.simulations import Start
+from control.simulation.fresh import FreshSimulation
 from control.simulation.loop import SimulatedLoop
-from control.simulation.process import Simulation
 from steersman import AsyncClient
 from steersman.clock import Clock, ManualClock
 from steersman.controller._calling import in_daemon_thread
@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 
 class EmbeddedSimulation:
-    """A `steersman.transport.Duplex` to an empty simulated cluster. Its methods are called from another event loop.
+    """A `steersman.transport.Duplex` to a new simulated cluster. Its methods are called from another event loop.
 
     Args:
         start: A `Start` as JSON.
@@ -40,8 +40,8 @@ class EmbeddedSimulation:
         self._request = pb.SimulationRequest()
 
     async def open(self) -> None:
-        async def begin() -> Simulation:
-            simulation = Simulation(self._start, self._clock)
+        async def begin() -> FreshSimulation:
+            simulation = FreshSimulation(self._start, self._clock)
             await simulation.begin(iter(()))
             return simulation
 

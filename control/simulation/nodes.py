@@ -21,6 +21,7 @@ BEAT_S: Final = 1.0  # between heartbeats
 ACT_S: Final = 1.0  # the time that an agent takes to act on a change
 DEAF_S: Final = 4.0  # the same as in `control.sessions.heartbeats`
 SAMPLES_S: Final = 15  # between the agents' samples
+STARTED_CONDITIONS: Final = ("PodReadyToStartContainers", "Initialized", "ContainersReady", "Ready")
 
 
 class SimulatedNodes:
@@ -72,7 +73,11 @@ class SimulatedNodes:
     def follow(self, pods: Cache[Pod]) -> None:
         """Watch the pods in this cache."""
         self._pods = pods
-        pods.subscribe(lambda _old, _new: self._changed.set())
+        pods.subscribe(self.wake)
+
+    def wake(self, *_: object) -> None:
+        """Make the agents check their pods."""
+        self._changed.set()
 
     def beat(self) -> None:
         """Send a heartbeat and the pods' usage from every live agent."""
@@ -117,9 +122,19 @@ class SimulatedNodes:
         self._addresses += 1
         ip = f"10.244.{self._addresses // 250}.{self._addresses % 250 + 2}"
         now = rfc3339(self._clock.now())
-        condition = {"type": "Ready", "status": "True", "lastTransitionTime": now}
+        conditions = [{"type": name, "status": "True", "lastTransitionTime": now} for name in STARTED_CONDITIONS]
+        running = {"ready": True, "started": True, "restartCount": 0, "state": {"running": {"startedAt": now}}}
+        containers = [
+            {"name": container.name, "image": container.image, **running} for container in pod.spec.containers
+        ]
         addresses = {"podIP": ip, "podIPs": [{"ip": ip}]}
-        status = {"phase": "Running", "startTime": now, **addresses, "conditions": [condition]}
+        status = {
+            "phase": "Running",
+            "startTime": now,
+            **addresses,
+            "conditions": conditions,
+            "containerStatuses": containers,
+        }
         patch = {"metadata": {"uid": pod.uid}, "status": status}
         await self._client.patch(Pod, pod.name, patch, pod.namespace, format="strategic", subresource="status")
 

@@ -8,6 +8,13 @@ from collections.abc import (
     Callable,
 )
 from contextlib import asynccontextmanager
+from typing import Final
+
+TICK_S: Final = 1.0  # in a test's simulated cluster, each watch response without events stands for this much time
+
+
+class SimulatedTimeoutError(TimeoutError):
+    """A watch has used up its time on a simulated clock."""
 
 
 @asynccontextmanager
@@ -17,7 +24,7 @@ async def time_limit(seconds: float | None, awaited: Callable[[], str]) -> Async
     try:
         async with limit:
             yield
-    except TimeoutError:
-        if not limit.expired():
+    except TimeoutError as error:
+        if not limit.expired() and not isinstance(error, SimulatedTimeoutError):
             raise
         raise TimeoutError(f"timed out after {seconds:g} s waiting for {awaited()}") from None

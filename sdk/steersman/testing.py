@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from steersman import controller
+from steersman._client.thread import shared_thread
 from steersman.client import AsyncClient
 from steersman.controller import _simulated
 from steersman.deprecation import renamed_names
@@ -32,13 +33,14 @@ START_TIME: Final = "2026-01-01T00:00:00Z"
 
 
 class SimulatedCluster:
-    """A simulated cluster for a test. Its `client` attribute has an administrator's permissions on objects."""
+    """A simulated cluster for a test. Its `client` and `async_client` have an administrator's permissions on objects."""
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self._connect(_Pipes(process))
 
     def _connect(self, stream: Any) -> None:
-        self._transport = SimulatedTransport(stream)
+        self._transport = _SharedTransport(stream)
+        self.async_client = AsyncClient(self._transport)
         self.client = Client(lambda: AsyncClient(self._transport))
 
     def settle(self) -> pb.Forecast:
@@ -55,6 +57,15 @@ class SimulatedCluster:
 
     def _ask(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
         return self.client.call(lambda _: self._transport.ask(request))
+
+
+class _SharedTransport(SimulatedTransport):
+    """Serves callers from any event loop."""
+
+    async def ask(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
+        # If a request were cancelled halfway, the next caller would get its response.
+        future = asyncio.run_coroutine_threadsafe(super().ask(request), shared_thread().loop)
+        return await asyncio.shield(asyncio.wrap_future(future))
 
 
 class _ClusterWithControllers(SimulatedCluster):
@@ -85,7 +96,7 @@ class _ClusterWithControllers(SimulatedCluster):
 def simulated_cluster(
     *, nodes: int = 3, policies: Iterable[str | Path] = (), controllers: Iterable[controller.Controller[Any]] = ()
 ) -> Iterator[SimulatedCluster]:
-    """Start a simulated cluster with the namespace `default`.
+    """Start a simulated cluster with the namespaces, roles and classes of a new real cluster.
 
     Args:
         nodes: The number of nodes, named node-1, node-2 and so on. Each has 4 cores and 8 GiB.

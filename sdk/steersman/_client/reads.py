@@ -17,7 +17,7 @@ from steersman import selectors
 from steersman._client.base import ClientBase, K, Kind, Labels, type_of
 from steersman._client.iteration import Batched
 from steersman._client.results import ObjectList, WatchEvent
-from steersman._client.watches import resumed_watch
+from steersman._client.watches import resumed_watch, with_simulated_timeout
 from steersman.manifests import Document
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
@@ -108,19 +108,20 @@ class Reads(ClientBase):
         """
         batches = (
             (self._event(kind, event) for event in events)
-            async for events in self._resumed_watch(kind, namespace, labels, fields, revision)
+            async for events in self._resumed_watch(kind, namespace, labels, fields, revision, timeout)
         )
         return Batched(batches, timeout, f"watching {getattr(kind, 'PLURAL', kind)}")
 
     def _resumed_watch(
-        self, kind: Kind, namespace: str, labels: Labels, fields: str, revision: int
+        self, kind: Kind, namespace: str, labels: Labels, fields: str, revision: int, timeout: float | None = None
     ) -> AsyncGenerator[builtins.list[pb.WatchEvent], None]:
-        return resumed_watch(
+        batches = resumed_watch(
             lambda after: self.watch_batches(kind, namespace, labels=labels, fields=fields, revision=after),
             revision,
             self._entropy,
             resume=not self._is_simulated,  # in a simulation, `Expired` means that nothing will change any more
         )
+        return with_simulated_timeout(batches, timeout) if self._is_simulated else batches
 
     def _selector(self, labels: Labels, namespace: str | None) -> str:
         # A selector that is passed as the namespace would silently match nothing.

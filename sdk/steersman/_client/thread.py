@@ -27,7 +27,7 @@ _END: Final = object()
 
 class LoopThread:
     def __init__(self) -> None:
-        self._loop = asyncio.new_event_loop()
+        self.loop = asyncio.new_event_loop()
         self._pid = os.getpid()
         self._thread = threading.Thread(target=self._serve, name="steersman-client", daemon=True)
         self._thread.start()
@@ -36,7 +36,7 @@ class LoopThread:
         while True:
             # If a user's function raises one of these, asyncio passes it to the caller, but also stops the loop.
             with suppress(SystemExit, KeyboardInterrupt):
-                self._loop.run_forever()
+                self.loop.run_forever()
 
     def run(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Run a coroutine and return its result. An interruption, such as Ctrl-C, cancels it."""
@@ -45,7 +45,7 @@ class LoopThread:
             raise RuntimeError(problem)
         messages: list[str] = []
         token = deferred_warnings.set(messages)
-        future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        future = asyncio.run_coroutine_threadsafe(coroutine, self.loop)
         deferred_warnings.reset(token)
         try:
             result = future.result()
@@ -76,7 +76,7 @@ class LoopThread:
         finally:
             if isinstance(source, AsyncGenerator) and not sys.is_finalizing():
                 # Do not wait: the garbage collector may close an abandoned iterator in the loop's own thread.
-                self._loop.call_soon_threadsafe(lambda: asyncio.run_coroutine_threadsafe(source.aclose(), self._loop))
+                self.loop.call_soon_threadsafe(lambda: asyncio.run_coroutine_threadsafe(source.aclose(), self.loop))
 
     @contextmanager
     def enter(self, context: AbstractAsyncContextManager[R]) -> Iterator[R]:

@@ -64,7 +64,7 @@ class Waits(Reads):
         goal = f"the condition {condition}" if isinstance(condition, str) else "the condition"
         async with (
             time_limit(timeout, lambda: f"{goal} on {_label(kind, name)}: {_describe_conditions(state)}"),
-            aclosing(self._states(kind, name, namespace)) as states,
+            aclosing(self._states(kind, name, namespace, timeout)) as states,
         ):
             while True:
                 if (state := await anext(states)) is None:
@@ -105,7 +105,7 @@ class Waits(Reads):
         advice = f"for the cause, run `steer why {_kind_name(kind)}/{name} -n {self._namespace(kind, namespace)}`"
         async with (
             time_limit(timeout, lambda: f"the rollout of {_label(kind, name)}: {message or 'no response'} ({advice})"),
-            aclosing(self._states(kind, name, namespace)) as states,
+            aclosing(self._states(kind, name, namespace, timeout)) as states,
         ):
             while True:
                 if (state := await anext(states)) is None:
@@ -132,20 +132,22 @@ class Waits(Reads):
         state: pb.Object | None = None
         async with (
             time_limit(timeout, lambda: f"the deletion of {_label(kind, name)}{_describe_finalizers(state)}"),
-            aclosing(self._states(kind, name, namespace)) as states,
+            aclosing(self._states(kind, name, namespace, timeout)) as states,
         ):
             async for state in states:
                 if state is None or (uid and state.uid != uid):
                     return
 
-    async def _states(self, kind: Kind, name: str, namespace: str | None) -> AsyncGenerator[pb.Object | None, None]:
+    async def _states(
+        self, kind: Kind, name: str, namespace: str | None, timeout: float | None = None
+    ) -> AsyncGenerator[pb.Object | None, None]:
         """Yield an object's current state and each later state. None means that it does not exist."""
         if not name or "/" in name:
             raise ValueError(f"name must be an object's name without its kind or namespace, not {name!r}")
         # "=" works without an escape, also on members of the previous release.
         fields = "metadata.name=" + re.sub(r"[\\,]", r"\\\g<0>", name)
         is_first = True
-        async for events in self._resumed_watch(kind, self._namespace(kind, namespace), "", fields, 0):
+        async for events in self._resumed_watch(kind, self._namespace(kind, namespace), "", fields, 0, timeout):
             if is_first and not events:
                 yield None
             is_first = False

@@ -10,8 +10,10 @@ from collections.abc import (
     Callable,
     Iterable,
 )
+from contextlib import aclosing
 from typing import Final
 
+from steersman._timeouts import TICK_S, SimulatedTimeoutError
 from steersman.clock import Entropy
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
@@ -21,6 +23,7 @@ log = logging.getLogger("steersman.client")
 RESUME_BACKOFF_S: Final = (0.02, 0.1, 0.3, 1.0)  # between attempts; the last value repeats
 # Failures before a warning is logged: about ten seconds, which is longer than a change of leader.
 QUIET_FAILURES: Final = 15
+SIMULATED_IDLE_S: Final = 330.0  # a simulated watch without a timeout ends after this long without events
 
 
 class Backoff:
@@ -80,6 +83,25 @@ class _Delivered:
             elif before[key].revision != obj.revision:
                 events.append(pb.WatchEvent(kind=pb.WatchEvent.MODIFIED, object=obj))
         return events
+
+
+async def with_simulated_timeout(
+    batches: AsyncGenerator[list[pb.WatchEvent], None], timeout: float | None
+) -> AsyncGenerator[list[pb.WatchEvent], None]:
+    """Limit a watch on a simulated clock. Without a timeout, an idle watch raises ApiError so that no test hangs."""
+    elapsed_s = 0.0
+    async with aclosing(batches):
+        yield await anext(batches)  # the initial state takes no time
+        async for events in batches:
+            yield events
+            if not events:
+                if timeout is not None and elapsed_s >= timeout:
+                    raise SimulatedTimeoutError
+                if timeout is None and elapsed_s >= SIMULATED_IDLE_S:
+                    raise ApiError("Expired", "the simulation has finished: there will be no more changes")
+                elapsed_s += TICK_S
+            elif timeout is None:
+                elapsed_s = 0.0
 
 
 async def resumed_watch(

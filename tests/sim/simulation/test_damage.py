@@ -9,8 +9,8 @@ import pytest
 
 from control.api.simulations import Start
 from control.identity import MASTERS, Caller
+from control.simulation.fresh import FreshSimulation
 from control.simulation.loop import SimulatedLoop
-from control.simulation.process import Simulation
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.v1 import simulation_pb2 as pb
@@ -62,7 +62,7 @@ def forecast_of(act: Act, *more: dict[str, Any]) -> pb.Forecast:
     loop = SimulatedLoop(clock)
 
     async def run() -> pb.Forecast:
-        simulation = Simulation(Start(Caller("admin", frozenset((MASTERS,))), clock.now(), 0, nodes=1), clock)
+        simulation = FreshSimulation(Start(Caller("admin", frozenset((MASTERS,))), clock.now(), 0, nodes=1), clock)
         await simulation.begin(iter(()))
         cluster = simulation.cluster
         await cluster.client.apply(f"# YAML{SHOP}", check=True)

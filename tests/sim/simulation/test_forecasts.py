@@ -20,7 +20,7 @@ from control.identity import MASTERS, Caller
 from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.forecast import forecast
 from control.simulation.loop import SimulatedLoop
-from control.simulation.process import Simulation
+from control.simulation.session import Simulation
 from steersman import ApiError, AsyncClient
 from steersman.clock import ManualClock
 from steersman.simulation import Simulation as Copy

@@ -20,7 +20,7 @@ from control.api.simulations import Settings, Start, chunks_of
 from control.identity import AUTHENTICATED, MASTERS, Caller
 from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.loop import SimulatedLoop
-from control.simulation.process import Simulation
+from control.simulation.session import Simulation
 from steersman import AsyncClient
 from steersman.clock import ManualClock
 from steersman.undoing import Undoing
