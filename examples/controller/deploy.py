@@ -4,4 +4,5 @@ from steersman import Client
 from steersman.controller import manifests
 
 with Client.connect() as client:
-    client.apply([Website.crd(), *manifests(websites, image="websites:1", namespace="default")], check=True)
+    objects = manifests(websites, image="websites:1", namespace="default", client=client)
+    client.apply([Website.crd(), *objects], check=True)

@@ -348,11 +348,14 @@ steersman.controller.Context.get: '(kind, name, namespace=None)'
 steersman.controller.Context.list: '(kind, namespace=None, *, labels='''')'
 steersman.controller.Context.now: property
 steersman.controller.Context.owned: (kind)
+steersman.controller.Context.patch: (obj)
 steersman.controller.Context.requeue_after: (seconds)
+steersman.controller.Context.set_condition: '(condition, status, reason, message='''')'
 steersman.controller.Controller: class ()
 steersman.controller.Controller.finalizer: (function)
-steersman.controller.controller: '(name, kind, *, owns=(), reads=(), namespace='''', labels='''', resync=600.0, workers=8)'
-steersman.controller.manifests: '(*controllers, image, namespace)'
+steersman.controller.Controller.on_error: (function)
+steersman.controller.controller: '(name, kind, *, owns=(), reads=(), namespace='''', labels='''', resync=600.0, workers=8, permissions=None)'
+steersman.controller.manifests: '(*controllers, image, namespace, client=None)'
 steersman.controller.run: '(*controllers, cluster='''')'
 steersman.csivolumes: module
 steersman.csivolumes.attachment_name: '(driver, handle, node)'

@@ -6,13 +6,16 @@ import builtins
 import datetime as dt
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
 from steersman import selectors
+from steersman._mergepatch import create_merge_patch
 from steersman._objects import encode_json
 from steersman._reconciliation.intents import NORMAL, WARNING, Plan, RecordEvent
+from steersman.controller._conditions import READY, Conditions
 from steersman.controller._settings import Kind, Settings
 from steersman.controller._watches import Stored, Watches, type_name
 from steersman.controller._writes import is_owned, owned_document
@@ -34,6 +37,14 @@ class OwnedChange(NamedTuple):
     desired: Document | None
 
 
+class Edit(NamedTuple):
+    """A request to save the changes to an object that the function has read."""
+
+    kind: Kind
+    original: Stored
+    changes: Document  # a merge patch
+
+
 @dataclass
 class Call:
     """The input of one call of a reconcile function, and what the function asked for."""
@@ -42,8 +53,23 @@ class Call:
     watches: Watches
     obj: Stored
     now: dt.datetime
-    changes: list[OwnedChange] = field(default_factory=list)
+    changes: list[OwnedChange | Edit] = field(default_factory=list)
     plan: Plan = field(default_factory=Plan)  # the events and the requeue delay
+    reads: dict[tuple[str, str], Stored] = field(default_factory=dict)  # by UID and resource version
+    sets_ready: bool = False
+
+    @cached_property
+    def model(self) -> Resource:
+        """The function's copy of the object."""
+        return self.settings.kind.decode(self.obj.json)
+
+    @property
+    def conditions(self) -> Conditions:
+        return Conditions(self.model, self.obj, self.settings.name, self.now)
+
+    def edit(self) -> Edit:
+        """Return the function's changes to its copy of the object."""
+        return Edit(self.settings.kind, self.obj, create_merge_patch(self.obj.to_dict(), self.model.to_dict()))
 
     def context(self) -> Context:
         context = Context()
@@ -76,19 +102,19 @@ class Context:
         """Return an object, or None if it does not exist."""
         namespace = self._track(kind, namespace, name)
         obj = self._call.watches.caches[kind].get(namespace, name)
-        return kind.decode(obj.json) if obj is not None else None
+        return self._copies(kind, [obj])[0] if obj is not None else None
 
     def list(self, kind: type[R], namespace: str | None = None, *, labels: str = "") -> builtins.list[R]:
         """Return the objects of a namespace, or of all watched namespaces (""), that match a label selector."""
         namespace, selector = self._track(kind, namespace, ""), selectors.parse(labels)
         objects = self._call.watches.caches[kind].list(namespace)  # copy first: another thread updates the cache
-        return _decode(kind, (obj for obj in objects if selector.matches(obj.metadata.labels)))
+        return self._copies(kind, (obj for obj in objects if selector.matches(obj.metadata.labels)))
 
     def owned(self, kind: type[R]) -> builtins.list[R]:
         """Return the objects that this controller has applied for the reconciled object."""
         call = self._call
         objects = call.watches.caches[self._owned_kind(type_name(kind))].by_index("owner", call.obj.uid)
-        return _decode(kind, (obj for obj in objects if is_owned(obj, call.obj, call.settings.name)))
+        return self._copies(kind, (obj for obj in objects if is_owned(obj, call.obj, call.settings.name)))
 
     def apply(self, obj: Resource | dict[str, Any]) -> None:
         """Create or update an owned object, which is garbage-collected with the reconciled object.
@@ -111,6 +137,33 @@ class Context:
         """Delete an owned object if it exists. If the object is not owned, the reconciliation fails."""
         kind = self._owned_kind(type_name(kind))
         self._call.changes.append(OwnedChange(kind, self._track(kind, namespace, name), name, None))
+
+    def patch(self, obj: Resource) -> None:
+        """Save your changes to an object from `get` or `list`, without owning it. An unchanged object is not written.
+
+        If somebody else changes the same fields first, the function is called again.
+        """
+        call, kind = self._call, type(obj)
+        if obj is call.model:
+            return  # it is saved anyway
+        original = call.reads.get((obj.uid, obj.metadata.resource_version)) if isinstance(obj, Resource) else None
+        if original is None:
+            raise ValueError("`patch` takes an object that `context.get` or `context.list` has returned in this call")
+        if not call.settings.may_patch(kind):
+            raise ValueError(
+                f'the controller may not patch {kind.KIND}: add permissions={{{kind.__name__}: ["patch"]}}'
+            )
+        call.changes.append(Edit(kind, original, create_merge_patch(original.to_dict(), obj.to_dict())))
+
+    def set_condition(self, condition: str, status: bool | None, reason: str, message: str = "") -> None:
+        """Set a condition, such as "Ready", in the status of the reconciled object. None means "Unknown".
+
+        The condition gets the object's generation. Its transition time changes only when its status does.
+        """
+        if status not in (True, False, None):
+            raise TypeError(f"the status of a condition must be True, False or None, not {status!r}")
+        self._call.conditions.set(condition, status, reason, message)
+        self._call.sets_ready |= condition == READY
 
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
         """Record an event about the reconciled object, once all writes have succeeded."""
@@ -139,6 +192,7 @@ class Context:
         call.watches.track((call.obj.namespace, call.obj.name), (kind, namespace, name))
         return namespace
 
-
-def _decode(kind: type[R], objects: Iterable[Stored]) -> list[R]:
-    return [kind.decode(obj.json) for obj in sorted(objects, key=lambda obj: obj.key)]
+    def _copies(self, kind: type[R], objects: Iterable[Stored]) -> builtins.list[R]:
+        ordered = sorted(objects, key=lambda obj: obj.key)
+        self._call.reads.update({(obj.uid, obj.metadata.resource_version): obj for obj in ordered})
+        return [kind.decode(obj.json) for obj in ordered]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Generic, TypeVar
 
 from steersman import selectors
@@ -13,13 +13,15 @@ from steersman.models import Resource
 
 R = TypeVar("R", bound=Resource)
 Function = Callable[[R, Context], Awaitable[None] | None]
+ErrorHandler = Callable[[R, Context, Exception], Awaitable[None] | None]
+F = TypeVar("F", bound=Callable[..., object])
 
 
-def _checked(function: Function[R]) -> Function[R]:
+def _checked(function: F, count: int = 2, arguments: str = "two arguments: the object and a Context") -> F:
     try:
-        inspect.signature(function, follow_wrapped=False).bind(None, None)
+        inspect.signature(function, follow_wrapped=False).bind(*[None] * count)
     except TypeError:
-        raise TypeError("a controller's function must take two arguments: the object and a Context") from None
+        raise TypeError(f"a controller's function must take {arguments}") from None
     return function
 
 
@@ -29,6 +31,7 @@ class Controller(Generic[R]):
     _settings: Settings
     _reconcile: Function[R]
     _finalize: Function[R] | None = None
+    _handle_error: ErrorHandler[R] | None = None
 
     def finalizer(self, function: Function[R]) -> Function[R]:
         """Decorate a function that cleans up before an object is deleted.
@@ -38,6 +41,17 @@ class Controller(Generic[R]):
         if self._finalize is not None:
             raise ValueError(f"the controller {self._settings.name} already has a finalizer")
         self._finalize = _checked(function)
+        return function
+
+    def on_error(self, function: ErrorHandler[R]) -> ErrorHandler[R]:
+        """Decorate a function that updates the status after a call raised, or one of its writes was rejected.
+
+        It receives a new copy of the object, a `Context` and the error. Only its changes to the status and its events
+        are saved. The failed call is retried in any case.
+        """
+        if self._handle_error is not None:
+            raise ValueError(f"the controller {self._settings.name} already has an error handler")
+        self._handle_error = _checked(function, 3, "three arguments for `on_error`: the object, a Context and an error")
         return function
 
 
@@ -51,11 +65,12 @@ def controller(
     labels: str = "",
     resync: float = 600.0,
     workers: int = 8,
+    permissions: Mapping[type[Resource] | tuple[type[Resource], str], Sequence[str]] | None = None,
 ) -> Callable[[Function[R]], Controller[R]]:
     """Decorate a function, plain or async, that reconciles one object of `kind`.
 
     The function receives a copy of the object and a `Context`. Changes to the copy, including its status, are saved
-    when the function returns. If it raises, nothing is written, and it is retried with back-off.
+    when the function returns. If it raises, its changes are discarded, and it is retried with back-off.
 
     Args:
         name: Identifies the controller's Lease, finalizer and owned objects. Do not change it later.
@@ -66,8 +81,20 @@ def controller(
         labels: A label selector for the objects to reconcile.
         resync: Seconds after which an unchanged object is reconciled again.
         workers: How many objects are reconciled at the same time.
+        permissions: Further verbs for `manifests` to grant, by kind or by kind and subresource, as in
+            `{Deployment: ["patch"], (Pod, "log"): ["get"]}`.
     """
-    settings = Settings(name, kind, tuple(owns), tuple(reads), namespace, selectors.parse(labels), resync, workers)
+    settings = Settings(
+        name,
+        kind,
+        tuple(owns),
+        tuple(reads),
+        namespace,
+        selectors.parse(labels),
+        resync,
+        workers,
+        dict(permissions or {}),
+    )
 
     def decorate(function: Function[R]) -> Controller[R]:
         definition = Controller[R]()

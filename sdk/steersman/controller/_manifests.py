@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from steersman.controller._definition import Controller
 from steersman.controller._election import empty_lease
 from steersman.controller._settings import Kind, Settings
+from steersman.controller._watches import type_name
 from steersman.manifests import Document
+from steersman.sync import Client
 
 RBAC: Final = "rbac.authorization.k8s.io"
 METRICS_PORT_VARIABLE: Final = "STEERSMAN_METRICS_PORT"
@@ -16,7 +18,9 @@ METRICS_PORT: Final = 8080
 NOBODY: Final = 65534
 
 
-def manifests(*controllers: Controller[Any], image: str, namespace: str) -> list[dict[str, Any]]:
+def manifests(
+    *controllers: Controller[Any], image: str, namespace: str, client: Client | None = None
+) -> list[dict[str, Any]]:
     """Return the objects that run controllers in a cluster: a ServiceAccount, its roles, Leases, and a Deployment.
 
     The roles cover only the kinds that the controllers declare. The Deployment comes last, and is named after the first
@@ -26,7 +30,10 @@ def manifests(*controllers: Controller[Any], image: str, namespace: str) -> list
         controllers: The controllers that the image runs.
         image: An image whose default command calls `run`.
         namespace: An existing namespace for the Deployment and the ServiceAccount.
+        client: Looks up the plurals for the roles in the cluster. Without it, and for a kind that is not defined yet,
+            the plural is that of the class's `crd()`.
     """
+    plurals = {f"{info.api_version}/{info.kind}": info.plural for info in client.kinds()} if client else {}
     all_settings = settings_of(controllers)
     name = all_settings[0].object_name
     documents = [_object("v1", "ServiceAccount", namespace, name)]
@@ -34,7 +41,7 @@ def manifests(*controllers: Controller[Any], image: str, namespace: str) -> list
     for settings in all_settings:
         # The Lease is created here, because RBAC cannot limit the verb `create` to one name.
         documents.append(empty_lease(settings.lease_namespace, settings.object_name))
-        for scope, rule in _rules(settings):
+        for scope, rule in _rules(settings, plurals):
             rules.setdefault(scope, []).append(rule)
     for scope, scope_rules in rules.items():
         kind, role = "Role" if scope else "ClusterRole", f"{namespace}:{name}"
@@ -55,12 +62,13 @@ def settings_of(controllers: Sequence[Controller[Any]]) -> list[Settings]:
     return all_settings
 
 
-def _rules(settings: Settings) -> Iterator[tuple[str, Document]]:
+def _rules(settings: Settings, plurals: Mapping[str, str]) -> Iterator[tuple[str, Document]]:
     """Yield each RBAC rule with its namespace, which is empty for a cluster-wide rule."""
 
     def rule(kind: Kind, verbs: list[str], subresource: str = "") -> tuple[str, Document]:
         group, scope = kind.API_VERSION.rpartition("/")[0], settings.namespace if kind.NAMESPACED else ""
-        return scope, {"apiGroups": [group], "resources": [kind.PLURAL + subresource], "verbs": verbs}
+        plural = plurals.get(type_name(kind), kind.PLURAL)
+        return scope, {"apiGroups": [group], "resources": [plural + subresource], "verbs": verbs}
 
     yield rule(settings.kind, ["watch", "patch"])
     yield rule(settings.kind, ["patch"], "/status")
@@ -68,6 +76,8 @@ def _rules(settings: Settings) -> Iterator[tuple[str, Document]]:
         yield rule(kind, ["watch", "create", "patch", "delete"])
     for kind in settings.reads:
         yield rule(kind, ["watch"])
+    for target, verbs in settings.permissions.items():
+        yield rule(target[0], list(verbs), f"/{target[1]}") if isinstance(target, tuple) else rule(target, list(verbs))
     event_scope = settings.namespace if settings.kind.NAMESPACED else "default"
     yield event_scope, {"apiGroups": [""], "resources": ["events"], "verbs": ["create", "patch"]}
     lease = {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [settings.object_name]}

@@ -21,7 +21,7 @@ from steersman.controller._definition import Controller
 from steersman.controller._election import DURATION_S, Election, LeadershipLostError
 from steersman.controller._manifests import METRICS_PORT_VARIABLE, settings_of
 from steersman.controller._runtime import FunctionRuntime
-from steersman.controller._settings import Settings
+from steersman.controller._settings import Kind, Settings
 from steersman.controller._watches import type_name
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
@@ -88,15 +88,16 @@ async def serve(
     identity = f"{socket.gethostname()}_{SystemEntropy().token(8)}"
     election = Election(client, clock, settings.lease_namespace, settings.object_name, identity, lease_s)
     leader = LEADER.labels(settings.name)
-    has_status = "status" in (await _discover(settings, client)).subresources
+    with_status = {kind for kind, info in (await _discover(settings, client)).items() if "status" in info.subresources}
 
     def event_dropped(error: ApiError) -> None:
         log.warning("%s: cannot record an event: %s", settings.name, error)
+        runtime.repeat_warnings()
         if error.reason == "Forbidden" and not error.causes:  # a terminating namespace has a cause
             on_error(error)
 
     recorder = EventRecorder(client, settings.name, clock, event_dropped)
-    runtime = FunctionRuntime(controller, client, recorder, clock, election, has_status, on_error)
+    runtime = FunctionRuntime(controller, client, recorder, clock, election, with_status, on_error)
     caches = runtime.watches.caches.values()
 
     async def work() -> None:
@@ -125,8 +126,8 @@ async def serve(
         await election.release()
 
 
-async def _discover(settings: Settings, client: AsyncClient) -> pb.KindInfo:
-    """Check that the cluster serves the controller's kinds as they are declared, and describe the reconciled kind."""
+async def _discover(settings: Settings, client: AsyncClient) -> dict[Kind, pb.KindInfo]:
+    """Check that the cluster serves the controller's kinds as they are declared, and describe them."""
     for _ in range(DISCOVERY_ATTEMPTS):
         served = {f"{info.api_version}/{info.kind}": info for info in await client.kinds()}
         if not (missing := [type_name(kind) for kind in settings.kinds if type_name(kind) not in served]):
@@ -137,7 +138,31 @@ async def _discover(settings: Settings, client: AsyncClient) -> pb.KindInfo:
     for kind in settings.kinds:
         if (namespaced := served[type_name(kind)].namespaced) != kind.NAMESPACED:
             raise ApiError("BadRequest", f"{kind.KIND} has another scope in the cluster: declare it with {namespaced=}")
-    return served[type_name(settings.kind)]
+    for kind in settings.permitted_kinds:
+        if (info := served.get(type_name(kind))) and info.plural != kind.PLURAL:
+            await _check_plural(settings, client, kind, info.plural)
+    return {kind: served[type_name(kind)] for kind in settings.kinds}
+
+
+async def _check_plural(settings: Settings, client: AsyncClient, kind: Kind, plural: str) -> None:
+    """Raise if the controller's role names a kind by the plural of its class, which differs from the cluster's."""
+    attributes = {
+        "group": kind.API_VERSION.rpartition("/")[0],
+        "namespace": settings.namespace if kind.NAMESPACED else "",
+        "verb": "watch" if kind in settings.kinds else settings.permissions.get(kind, ["get"])[0],
+    }
+
+    async def is_allowed(resource: str) -> bool:
+        spec = {"resourceAttributes": {**attributes, "resource": resource}}
+        review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": spec}
+        return bool((await client.create(review))["status"]["allowed"])
+
+    if not await is_allowed(plural) and await is_allowed(kind.PLURAL):
+        raise ApiError(
+            "Forbidden",
+            f'the role of the controller is for "{kind.PLURAL}", but the plural of {kind.KIND} is "{plural}": pass '
+            f'`client` to manifests(), or declare the class with plural="{plural}". Then apply the manifests again',
+        )
 
 
 async def _race(*coroutines: Coroutine[Any, Any, Any]) -> None:

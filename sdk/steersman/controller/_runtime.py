@@ -2,36 +2,37 @@
 
 A user's function may be slow, so several workers each reconcile one object per round. An object's writes are made in
 this order, and stop at the first failure: add the finalizer, change the owned objects, save the object, save its status,
-and remove the finalizer. A status therefore never reports work that was not done.
+and remove the finalizer. A status therefore never reports work that was not done. After a failure, the status gets
+only a condition with the error, and the changes of the error handler.
 """
 
 from __future__ import annotations
 
 import asyncio
 import collections
+import datetime as dt
 import logging
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final
 
 from prometheus_client import Counter
 
-from steersman._mergepatch import create_merge_patch
-from steersman._reconciliation.events import Recorder
-from steersman._reconciliation.intents import NOTHING, WARNING, Create, Patch, Result, Write
-from steersman._reconciliation.runtime import Runtime
+from steersman._reconciliation.events import MESSAGE_MAX, Recorder
+from steersman._reconciliation.intents import NOTHING, WARNING, RecordEvent, Result
 from steersman.client import AsyncClient
 from steersman.clock import Clock
 from steersman.controller import _writes
 from steersman.controller._calling import call_function
+from steersman.controller._conditions import FAILED
 from steersman.controller._context import Call, OwnedChange
-from steersman.controller._definition import Controller, Function
+from steersman.controller._definition import Controller, ErrorHandler, Function
 from steersman.controller._election import Election, LeadershipLostError
+from steersman.controller._execution import Executor, Reconciliation
 from steersman.controller._settings import Kind
 from steersman.controller._watches import Key, Stored, Watches
 from steersman.controller._writes import StaleError
 from steersman.errors import ApiError
-from steersman.manifests import Document
+from steersman.models._base import has_custom_status
 
 log = logging.getLogger("steersman.controller")
 
@@ -39,28 +40,13 @@ SLOW_S: Final = 60.0  # report a function that is still running after this time
 # Consecutive conflicts that are retried quietly, for over a minute; further conflicts are reported as errors.
 MAX_CONFLICTS: Final = 14
 MAX_REWRITES: Final = 50  # reconciliations in a row that write although their input is unchanged
+STUCK_S: Final = 60.0  # report an applied object that is still terminating this long after its grace period
 
 ERRORS = Counter("steersman_controller_errors_total", "Failed reconciliations", ["controller"])
 
 
-@dataclass(kw_only=True)
-class _Reconciliation(Call):
-    """One call of the user's function, and the progress of its writes."""
-
-    cause: int
-    # The changes that arrived during the call, as (revision, is_owned).
-    triggers: set[tuple[int, bool]] = field(default_factory=set)
-    own_revisions: set[int] = field(default_factory=set)
-    rewritten: str = ""  # the last object that this call changed, not counting status updates
-
-
-class FunctionRuntime(Runtime[Key]):
-    """One running controller. Start `run` once for each worker.
-
-    Args:
-        has_status: Whether the reconciled kind has a status subresource.
-        on_error: Receives each error after it was logged.
-    """
+class FunctionRuntime(Executor):
+    """One running controller. Start `run` once for each worker. `on_error` receives each error after it was logged."""
 
     keys_per_round = 1
 
@@ -71,21 +57,21 @@ class FunctionRuntime(Runtime[Key]):
         recorder: Recorder,
         clock: Clock,
         election: Election,
-        has_status: bool,
+        with_status: Collection[Kind],
         on_error: Callable[[Exception], None],
     ) -> None:
         self._settings = controller._settings
-        super().__init__(self._settings.name, client, {}, recorder, clock)
+        super().__init__(self._settings.name, client, recorder, clock, election, with_status)
         self.watches = Watches(self._settings, client, self._changed)
         self._objects = self.watches.caches[self._settings.kind]
         self._controller = controller
-        self._election = election
-        self._has_status = has_status
         self._on_error = on_error
         self._errors = ERRORS.labels(self.name)
-        self._active: dict[Key, _Reconciliation] = {}
+        self._active: dict[Key, Reconciliation] = {}
         self._conflicts = collections.Counter[Key]()
         self._rewrites = collections.Counter[Key]()
+        self._saved_failures: dict[Key, tuple[str, int]] = {}  # the UID and generation whose status got a failure
+        self._sets_ready = False
         self._draining = False
 
     async def drain(self) -> None:
@@ -113,13 +99,16 @@ class FunctionRuntime(Runtime[Key]):
         obj = self._objects.get(*key)
         if obj is None or not self._selects(obj):
             del self._conflicts[key], self._rewrites[key]
+            self._warned.pop(key, None)
+            self._saved_failures.pop(key, None)
             return [NOTHING]
-        work = self._active[key] = _Reconciliation(self._settings, self.watches, obj, self._clock.now(), cause=cause)
+        work = self._active[key] = Reconciliation(self._settings, self.watches, obj, self._clock.now(), cause=cause)
         try:
             await self._reconcile(work)
-            self._check_convergence(key, work)
+            if work.rewritten:
+                self.enqueue(key, work.cause)
         except Exception as error:
-            self._report(key, work, error)
+            await self._report(key, work, error)
             self._retry(key, cause, None)
             return [None]
         finally:
@@ -129,6 +118,8 @@ class FunctionRuntime(Runtime[Key]):
                     self._changed(key, revision, is_owned)
             self._wake.set()  # idle workers must see the new timer
         del self._conflicts[key]
+        if self._saved_failures.pop(key, None):
+            self._warned.pop(key, None)
         work.plan.again(self._settings.resync_s)
         return [work.plan.result()]
 
@@ -137,8 +128,8 @@ class FunctionRuntime(Runtime[Key]):
             return self._settings.finalizer in obj.metadata.finalizers
         return self._settings.selector.matches(obj.metadata.labels)
 
-    def _check_convergence(self, key: Key, work: _Reconciliation) -> None:
-        """Requeue a key that changed more than a status. Raise after MAX_REWRITES such reconciliations in a row."""
+    def _check_convergence(self, key: Key, work: Reconciliation) -> None:
+        """Raise after MAX_REWRITES reconciliations in a row that changed more than a status."""
         if not work.rewritten:
             del self._rewrites[key]
             return
@@ -148,9 +139,8 @@ class FunctionRuntime(Runtime[Key]):
                 f"the controller does not converge: it keeps changing {work.rewritten}. Check for random values, "
                 "timestamps, or another controller that sets the same fields"
             )
-        self.enqueue(key, work.cause)
 
-    def _report(self, key: Key, work: _Reconciliation, error: Exception) -> None:
+    async def _report(self, key: Key, work: Reconciliation, error: Exception) -> None:
         subject = f"{work.obj.kind} {work.obj.key}"
         if isinstance(error, LeadershipLostError):
             return  # the election raises it too, which ends the process
@@ -159,21 +149,70 @@ class FunctionRuntime(Runtime[Key]):
             log.info("%s: retrying %s: %s", self.name, subject, error)
             return
         log.error("%s: cannot reconcile %s", self.name, subject, exc_info=error)
-        message = f"{type(error).__name__}: {error}"
-        self._recorder.record(work.reference, WARNING, "ReconcileFailed", message, cause=work.cause)
+        message = f"{type(error).__name__}: {error}"[:MESSAGE_MAX]
+        self._record_once(work, WARNING, FAILED, message)
         self._errors.inc()
         self._on_error(error)
+        try:
+            await self._save_failure(work, error, message)
+        except (StaleError, LeadershipLostError):
+            pass  # the next attempt saves it
+        except Exception as problem:
+            self._warn(work, "StatusNotSaved", f"cannot report the failure in the status: {problem}")
 
-    def _warn(self, work: _Reconciliation, reason: str, message: str) -> None:
-        log.warning("%s: %s %s: %s", self.name, work.obj.kind, work.obj.key, message)
-        self._recorder.record(work.reference, WARNING, reason, message, cause=work.cause)
+    async def _save_failure(self, work: Reconciliation, error: Exception, message: str) -> None:
+        """Save the error handler's status, with a condition that gives the error."""
+        if work.current().metadata.generation != work.obj.metadata.generation and not work.rewritten:
+            return  # the error is about an earlier spec
+        call = Call(self._settings, self.watches, work.current(), work.now)
+        if self._controller._handle_error is not None:
+            try:
+                await self._handle_error(self._controller._handle_error, work, call, error)
+                await self._save_with_condition(work, call, message)
+            except (StaleError, LeadershipLostError):
+                raise
+            except Exception as problem:
+                log.exception("%s: the error handler failed", self.name)
+                self._record_once(work, WARNING, FAILED, f"the error handler failed: {problem!r}")
+                self._on_error(problem)
+            else:
+                return
+        await self._save_with_condition(work, Call(self._settings, self.watches, call.obj, work.now), message)
 
-    async def _reconcile(self, work: _Reconciliation) -> None:
+    async def _save_with_condition(self, work: Reconciliation, call: Call, message: str) -> None:
+        handled, version = call.edit(), (work.obj.uid, work.obj.metadata.generation)
+        is_shared = _writes.shares_status(call.obj, self.name)
+        # Another controller may remove conditions that it does not know. Adding ours again would never end.
+        was_removed = is_shared and self._saved_failures.get(work.key) == version and not call.conditions.has_failure
+        # Without a status subresource, each condition would start a new generation, and so need another condition.
+        if has_custom_status(self._settings.kind) and self._settings.kind in self._with_status and not was_removed:
+            call.conditions.report_failure(message, manages_ready=self._sets_ready or not is_shared)
+        try:
+            await self._save_status(work, call.edit())
+        except ApiError as error:
+            if error.reason not in ("BadRequest", "Invalid"):
+                raise
+            await self._save_status(work, handled)
+            self._warn(work, "StatusNotSaved", f"the CustomResourceDefinition must allow status.conditions: {error}")
+        self._saved_failures[work.key] = version
+
+    async def _handle_error(
+        self, handler: ErrorHandler[Any], work: Reconciliation, call: Call, error: Exception
+    ) -> None:
+        self._election.require_leader()
+        await call_function(handler, call.model, call.context(), error)
+        if call.changes or call.edit().changes.keys() - {"status"}:
+            self._warn(work, FAILED, "the error handler may change only the status: its other changes are ignored")
+        for event in call.plan.intents:
+            assert isinstance(event, RecordEvent)
+            self._record_once(work, event.type, event.reason, event.message)
+
+    async def _reconcile(self, work: Reconciliation) -> None:
         finalizer, finalize = self._settings.finalizer, self._controller._finalize
         if not work.obj.deleting:
             if finalize is not None and finalizer not in work.obj.metadata.finalizers:
                 await self._set_finalizers(work, [*work.obj.metadata.finalizers, finalizer])
-                work.obj = self._current(work)
+                work.obj = work.current()
             await self._call(self._controller._reconcile, work)
             return
         if finalize is None:
@@ -181,83 +220,44 @@ class FunctionRuntime(Runtime[Key]):
         else:
             await self._call(finalize, work)
         if work.plan.requeue_after is None:
-            finalizers = self._current(work).metadata.finalizers
+            finalizers = work.current().metadata.finalizers
             await self._set_finalizers(work, [name for name in finalizers if name != finalizer])
 
-    async def _call(self, function: Function[Any], work: _Reconciliation) -> None:
+    async def _call(self, function: Function[Any], work: Reconciliation) -> None:
         """Call the user's function, and make the writes that it asks for."""
-        model = self._settings.kind.decode(work.obj.json)
         self._election.require_leader()
         message = f"the function is still running after {SLOW_S:g} s"
         timer = asyncio.get_running_loop().call_later(SLOW_S, self._warn, work, "ReconcileSlow", message)
         try:
             with self._reconcile_time.time():
-                await call_function(function, model, work.context())
+                await call_function(function, work.model, work.context())
         finally:
             timer.cancel()
-        changes = create_merge_patch(work.obj.to_dict(), model.to_dict())
-        status = {"status": changes.pop("status")} if self._has_status and "status" in changes else {}
+        self._sets_ready |= work.sets_ready
         for change in work.changes:
-            await self._change_owned(work, change)
-        await self._save(work, changes)
-        await self._save(work, status, "status")
-
-    def _current(self, work: _Reconciliation) -> Stored:
-        """Return the newest state of the reconciled object."""
-        current = self._objects.get(work.obj.namespace, work.obj.name)
-        if current is None or current.uid != work.obj.uid:
-            raise StaleError("the object was deleted")
-        return current
-
-    async def _change_owned(self, work: _Reconciliation, change: OwnedChange) -> None:
-        if self._current(work).deleting and not work.obj.deleting:
-            return  # the status is still saved, because the finalizer may need it
-        current = self.watches.caches[change.kind].get(change.namespace, change.name)
-        if current is not None:
-            _writes.require_owned(current, work.obj, self.name)
-        intent: Write | None
-        if change.desired is not None:
-            intent = _writes.apply(change.desired, current, self.name)
-        else:
-            intent = _writes.delete(current) if current is not None and not current.deleting else None
-        if intent is not None and await self._write(work, change.kind, intent):
-            work.rewritten = f"{change.kind.KIND} {change.name}"
-            if isinstance(intent, Patch):  # the patch changed only managedFields, so the apply is still due
+            if work.current().deleting and not work.obj.deleting:
+                break  # the status is still saved, because the finalizer may need it
+            if isinstance(change, OwnedChange):
                 await self._change_owned(work, change)
-
-    async def _save(self, work: _Reconciliation, changes: Document, subresource: str = "") -> None:
-        """Patch the reconciled object, unless somebody else has changed the same fields during the call."""
-        if not changes:
-            return
-        current = self._current(work)
-        if _writes.conflicts(changes, work.obj.to_dict(), current.to_dict()):
-            raise StaleError("another client changed the same fields")
-        changed = await self._write(work, self._settings.kind, _writes.patch(current, changes, subresource))
-        if changed and changes.keys() != {"status"}:
-            work.rewritten = f"{current.kind} {current.name}"
-
-    async def _set_finalizers(self, work: _Reconciliation, finalizers: list[str]) -> None:
-        intent = _writes.patch(self._current(work), {"metadata": {"finalizers": finalizers}})
-        await self._write(work, self._settings.kind, intent)
-
-    async def _write(self, work: _Reconciliation, kind: Kind, intent: Write) -> bool:
-        """Execute one intent, and wait until the cache shows it. Return whether it changed anything."""
-        request = self._request(intent, work.cause)
-        (result,) = await self._client.batch([request], timeout=self._election.require_leader())
-        self._count(intent, result)
-        if result.error is not None:
-            raise StaleError(result.error.message) if _is_stale(intent, result.error) else result.error
-        assert result.object is not None
-        for warning in result.warnings:
-            self._warn(work, "ApiWarning", f"{kind.KIND} {result.object.name}: {warning}")
-        if result.outcome == "UNCHANGED":
-            return False
-        work.own_revisions.add(result.object.revision)
-        await self._wait_for_cache(self.watches.caches[kind], kind.KIND, result.object.revision)
-        return True
+            else:
+                await self._save(work, change)
+                await self._save_status(work, change)
+        await self._save(work, work.edit())
+        for obj in work.terminating:  # only now, because a later write may release the object
+            _check_not_stuck(work, obj)
+        if has_custom_status(self._settings.kind) and not (work.rewritten and self._rewrites[work.key] >= MAX_REWRITES):
+            work.conditions.clear_failure()
+        await self._save_status(work, work.edit())
+        self._check_convergence(work.key, work)
 
 
-def _is_stale(intent: Write, error: ApiError) -> bool:
-    if isinstance(intent, Create):
-        return error.reason == "AlreadyExists" or any(cause.reason == "NamespaceTerminating" for cause in error.causes)
-    return error.reason in ("Conflict", "NotFound")
+def _check_not_stuck(work: Reconciliation, obj: Stored) -> None:
+    """Raise if an applied object cannot be created again, because its deletion does not finish."""
+    assert obj.metadata.deletion_timestamp
+    overdue_s = (work.now - dt.datetime.fromisoformat(obj.metadata.deletion_timestamp)).total_seconds()
+    if overdue_s >= STUCK_S:
+        holders = ", ".join(obj.metadata.finalizers) or "its node"
+        raise RuntimeError(
+            f"{obj.kind} {obj.key} was deleted, and cannot be created again while it waits for {holders}"
+        )
+    work.plan.again(STUCK_S - overdue_s)

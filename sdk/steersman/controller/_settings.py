@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from steersman.models import Resource
@@ -23,11 +24,15 @@ class Settings:
     selector: Selector
     resync_s: float
     workers: int
+    permissions: Mapping[Kind | tuple[Kind, str], Sequence[str]]
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not re.fullmatch("[a-z]([-a-z0-9]{0,48}[a-z0-9])?", self.name):
             raise ValueError(f"invalid controller name {self.name!r}: use up to 50 lower-case letters, digits and '-'")
-        for kind in self.kinds:
+        for verbs in self.permissions.values():
+            if isinstance(verbs, str) or not verbs:
+                raise TypeError(f'`permissions` takes a list of verbs for each kind, such as ["patch"], not {verbs!r}')
+        for kind in self.permitted_kinds:
             if not (isinstance(kind, type) and issubclass(kind, Resource)):
                 raise TypeError(f"{kind!r} is not a model: use a class of steersman.models, or a subclass of Resource")
         for kind in self.owns:
@@ -42,6 +47,16 @@ class Settings:
     def kinds(self) -> tuple[Kind, ...]:
         """All kinds that the controller watches."""
         return tuple(dict.fromkeys((self.kind, *self.owns, *self.reads)))
+
+    @property
+    def permitted_kinds(self) -> tuple[Kind, ...]:
+        """All kinds in the controller's roles."""
+        extra = (target[0] if isinstance(target, tuple) else target for target in self.permissions)
+        return tuple(dict.fromkeys((*self.kinds, *extra)))
+
+    def may_patch(self, kind: Kind) -> bool:
+        verbs = {*self.permissions.get(kind, ()), *self.permissions.get((kind, "status"), ())}
+        return kind in (self.kind, *self.owns) or bool(verbs & {"patch", "*"})
 
     @property
     def finalizer(self) -> str:

@@ -30,8 +30,8 @@ async def start(
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
             for name in sorted({NAMESPACE, settings.lease_namespace})
         ]
-        definitions = [kind.crd() for kind in settings.kinds if type_name(kind) not in served]
-        served.update(map(type_name, settings.kinds))
+        definitions = [kind.crd() for kind in settings.permitted_kinds if type_name(kind) not in served]
+        served.update(map(type_name, settings.permitted_kinds))
         *permissions, _deployment = manifests(controller, image="", namespace=NAMESPACE)
         await admin.apply([*namespaces, *definitions, *permissions], check=True)
         await simulation.pause(1)

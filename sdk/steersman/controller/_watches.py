@@ -45,7 +45,8 @@ def type_name(kind: Kind) -> str:
 class Watches:
     """Calls `changed(key, revision, is_owned)` for each object that must be reconciled because of a change.
 
-    `is_owned` says that the object with this key owns the changed object. Any thread may read and call `track`.
+    `is_owned` says that the object with this key owns the changed object, or that the change may be the effect of a
+    patch. Any thread may read and call `track`.
     """
 
     def __init__(self, settings: Settings, client: AsyncClient, changed: Callable[[Key, int, bool], None]) -> None:
@@ -87,6 +88,9 @@ class Watches:
             if version is not None and (owner := version.metadata.controller) and owner.kind == primary.KIND
             if kind in self._settings.owns
         }
+        is_same_spec = old is not None and new is not None and old.metadata.generation == new.metadata.generation > 0
+        if is_same_spec and kind in self._settings.permissions:  # such as the progress of a rollout
+            owners |= keys
         for key in sorted(keys | owners):
             self._changed(key, self.caches[kind].change_revision, key in owners)
 

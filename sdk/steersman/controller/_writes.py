@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from steersman._reconciliation.intents import Apply, Create, Delete, Patch
+from steersman.controller._drift import contains, fields_of, overlaps
 from steersman.controller._watches import Stored
 from steersman.manifests import Document
 
@@ -27,8 +28,19 @@ class StaleError(Exception):
 
 def is_owned(obj: Stored, owner: Stored, controller: str) -> bool:
     reference = obj.metadata.controller
-    is_labelled = obj.metadata.labels.get(CONTROLLER_LABEL) == controller
-    return reference is not None and reference.uid == owner.uid and is_labelled
+    if reference is None or reference.uid != owner.uid:
+        return False
+    if CONTROLLER_LABEL in obj.metadata.labels:
+        return obj.metadata.labels[CONTROLLER_LABEL] == controller
+    entries = obj.to_dict()["metadata"].get("managedFields", ())  # somebody may have removed the label
+    own_fields = fields_of(entry for entry in entries if entry.get("manager") == controller)
+    return "f:ownerReferences" in own_fields.get("f:metadata", ())
+
+
+def shares_status(obj: Stored, controller: str) -> bool:
+    """Return whether somebody else has written a part of the object's status."""
+    entries = obj.to_dict()["metadata"].get("managedFields", ())
+    return bool(fields_of(entry for entry in entries if entry.get("manager") != controller).get("f:status"))
 
 
 def require_owned(obj: Stored, owner: Stored, controller: str) -> None:
@@ -72,20 +84,22 @@ def apply(desired: Document, current: Stored | None, manager: str) -> Create | P
     """Return the next write that makes an owned object match `desired`. After a `Patch`, call this again.
 
     A missing object is created, because server-side apply would overwrite an object that appeared in the meantime. The
-    `Patch` later marks the created fields as applied, as kubectl does, so that an apply can remove them.
+    `Patch` later marks created and repaired fields as applied, as kubectl does, so that an apply can remove them.
     """
     if current is None:
         return Create(desired, desired["metadata"].get("namespace", ""))
     document = current.to_dict()
     if current.metadata.generation == 1:  # only admission has changed the spec, and a pod's spec cannot be reverted
         document["spec"] = desired.get("spec")
-    if _contains(document, desired):
-        return None
     entries = document["metadata"].get("managedFields", [])
-    own_entries = [entry for entry in entries if entry.get("manager") == manager and not entry.get("subresource")]
-    if [entry["operation"] for entry in own_entries] == ["Update"]:
-        own_entries[0].update(operation="Apply", fieldsV1=_without_defaulted_structs(own_entries[0]["fieldsV1"]))
-        return patch(current, {"metadata": {"managedFields": entries}})
+    own = [entry for entry in entries if entry.get("manager") == manager and not entry.get("subresource")]
+    others = [entry for entry in entries if entry not in own]
+    # An additional key is a default, unless somebody else has written the value. Then only the server can tell.
+    if own and contains(document, desired) and not overlaps(desired, fields_of(others)):
+        return None
+    if any(entry["operation"] == "Update" for entry in own):
+        applied = own[0] | {"operation": "Apply", "fieldsV1": _without_defaulted_structs(fields_of(own))}
+        return patch(current, {"metadata": {"managedFields": [applied, *others]}})
     return Apply(desired, current.namespace, current.uid, current.metadata.resource_version)
 
 
@@ -117,12 +131,3 @@ def _without_defaulted_structs(fields: Document) -> Document:
         for name, children in fields.items()
         if children or name not in ("f:metadata", "f:resources", "f:securityContext")
     }
-
-
-def _contains(actual: Any, desired: Any) -> bool:
-    """Return whether `actual` equals `desired`, apart from additional fields such as defaults."""
-    if isinstance(desired, dict) and isinstance(actual, dict):
-        return all(_contains(actual.get(field), value) for field, value in desired.items())
-    if isinstance(desired, list) and isinstance(actual, list):
-        return len(actual) == len(desired) and all(map(_contains, actual, desired))
-    return bool(actual == desired)

@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Self
 from steersman.models._fields import field
 from steersman.models._model import Model
 from steersman.models._schema import columns, object_schema
-from steersman.models.meta_v1 import ObjectMeta
+from steersman.models.meta_v1 import Condition, ObjectMeta
 
 
 class Resource(Model):
@@ -106,6 +106,9 @@ class Resource(Model):
         }
         if "status" in cls._fields:
             served["subresources"] = {"status": {}}
+            if has_custom_status(cls):  # a controller reports its failures in the conditions
+                conditions = {"type": "array", "items": object_schema(Condition)}
+                schema["properties"]["status"].get("properties", {}).setdefault("conditions", conditions)
             if "status" in schema.get("required", ()):  # the cluster drops the status of a new object
                 schema["required"].remove("status")
         if printed := list(columns(cls)):
@@ -121,6 +124,11 @@ class Resource(Model):
             "metadata": {"name": f"{cls.PLURAL}.{group}"},
             "spec": {"group": group, "names": names, "scope": scope, "versions": [served]},
         }
+
+
+def has_custom_status(kind: type[Resource]) -> bool:
+    """Return whether a class has a status that the user has declared."""
+    return "status" in kind._fields and not kind._fields["status"].owner.__module__.startswith("steersman.models.")
 
 
 def _plural(noun: str) -> str:

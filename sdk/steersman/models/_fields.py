@@ -52,8 +52,8 @@ class Field:
         self.default, self.key, self.required, self.column, self.schema = default, key, required, column, schema
         self.__doc__ = schema.get("description")
 
-    def bind(self, owner: type, name: str, annotation: Any) -> None:
-        self.owner, self.name, self._annotation = owner, name, annotation
+    def bind(self, owner: type, name: str, annotation: Any, local_types: dict[str, Any] | None = None) -> None:
+        self.owner, self.name, self._annotation, self._local_types = owner, name, annotation, local_types
         self.key = self.key or camel_case(name)
 
     def __str__(self) -> str:
@@ -63,7 +63,8 @@ class Field:
     def hint(self) -> Any:
         """The annotation, evaluated on first use."""
         holder = SimpleNamespace(__annotations__={self.name: self._annotation})
-        return get_type_hints(holder, getattr(sys.modules.get(self.owner.__module__), "__dict__", {}))[self.name]
+        module = getattr(sys.modules.get(self.owner.__module__), "__dict__", {})
+        return get_type_hints(holder, module, self._local_types)[self.name]
 
     @cached_property
     def unset(self) -> Any:
@@ -115,7 +116,7 @@ class Field:
 
     def dump(self, value: Any) -> Any:
         try:
-            return dump(self.hint, value, "microseconds" if self.schema.get("format") == "micro-time" else "seconds")
+            return dump(self.hint, value, "microseconds" if self.schema.get("format") == "micro-time" else "auto")
         except TypeError as error:
             raise TypeError(f"{self}: {error}") from None
 
@@ -152,7 +153,7 @@ def load(hint: Any, source: Any) -> Any:
     return base(source) if source is not None and isinstance(base, type) and issubclass(base, Enum) else source
 
 
-def dump(hint: Any, value: Any, precision: str = "seconds") -> Any:
+def dump(hint: Any, value: Any, precision: str = "auto") -> Any:
     """Convert a value to a new JSON value. The cluster validates it, so only mistakes that it would miss raise TypeError."""
     base, arguments = split(hint)
     if base is bytes and isinstance(value, str):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import inspect
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ClassVar, Self, dataclass_transform
+from typing import TYPE_CHECKING, Any, ClassVar, Self, dataclass_transform, get_origin
 
 import msgspec
 
@@ -32,6 +32,7 @@ class Model:
         cls._fields = {
             name: spec for base in reversed(cls.__mro__) for name, spec in vars(base).get("_fields", {}).items()
         }
+        local_types = _local_types(cls)
         for name, annotation in inspect.get_annotations(cls).items():
             if name.startswith("_") or "ClassVar" in str(annotation):
                 continue
@@ -41,7 +42,7 @@ class Model:
             if not isinstance(spec, Field):
                 spec = field(default=spec, required=name not in vars(cls))
                 setattr(cls, name, spec)
-            spec.bind(cls, name, annotation)
+            spec.bind(cls, name, annotation, local_types)
             cls._fields[name] = spec
 
     def __init__(self, /, **values: Any) -> None:
@@ -169,6 +170,19 @@ class Model:
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.to_dict() or ''})"
+
+
+def _local_types(cls: type) -> dict[str, Any] | None:
+    """Return the types in the body of a class that is being defined, and in the classes and functions around it."""
+    if cls.__module__.startswith("steersman.models."):
+        return None
+    names = {cls.__name__: cls, **vars(cls)}
+    frame = inspect.currentframe()
+    while frame is not None:
+        if cls.__qualname__.startswith(f"{frame.f_code.co_qualname}."):
+            names = {**frame.f_locals, **names}
+        frame = frame.f_back
+    return {name: value for name, value in names.items() if isinstance(value, type) or get_origin(value)}
 
 
 def encode_json(value: Any) -> bytes:

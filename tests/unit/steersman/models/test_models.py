@@ -143,7 +143,10 @@ def test_assigned_values_replace_unread_ones_and_stay_connected():
 def test_times_and_bytes_are_converted():
     noon = datetime(2026, 1, 1, 12, tzinfo=timezone(timedelta(hours=2)))
     event = m.Event(event_time=noon, last_timestamp=noon.replace(microsecond=7)).to_dict()
-    assert (event["eventTime"], event["lastTimestamp"]) == ("2026-01-01T10:00:00.000000Z", "2026-01-01T10:00:00Z")
+    assert (event["eventTime"], event["lastTimestamp"]) == (
+        "2026-01-01T10:00:00.000000Z",
+        "2026-01-01T10:00:00.000007Z",
+    )
     assert m.Event.from_dict(event).event_time == datetime(2026, 1, 1, 10, tzinfo=UTC)
     secret = m.Secret(data={"key": b"\xff"})
     assert (secret.to_dict()["data"], secret.copy().data) == ({"key": "/w=="}, {"key": b"\xff"})
