@@ -10,15 +10,19 @@ finalizer is the permission to erase the data, so one conditional write decides 
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from msgspec import field
 
 from steersman import quantity
+from steersman.types import Namespace
 from steersman.types.meta import KubeObject, View
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman_common.durations import parse_duration
 from steersman_common.localvolumes import FINALIZER, is_local
+
+if TYPE_CHECKING:
+    from steersman.client import AsyncClient
 
 GROUP: Final = "storage.steersman.io"
 PERIOD: Final = "steersman.io/trash-period"  # annotation of a PersistentVolume, a StorageClass or SETTINGS_NAMESPACE
@@ -91,6 +95,20 @@ def period_of(volume: PersistentVolume, storage_class: KubeObject | None, settin
     """How many seconds a volume stays in the trash; 0 if it does not go there. `settings` is SETTINGS_NAMESPACE."""
     if not is_local(volume) or volume.spec.persistent_volume_reclaim_policy != "Delete":
         return 0.0
+    return _configured_period(volume, storage_class, settings) or 0.0
+
+
+async def period_of_replaced(client: AsyncClient, volume: PersistentVolume) -> float:
+    """How many seconds the trash keeps data that a restore replaces. Only an explicit 0 erases it. Raises ApiError."""
+    classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
+    settings = await client.get(Namespace, SETTINGS_NAMESPACE)
+    period_s = _configured_period(volume, classes.get(volume.spec.storage_class_name), settings)
+    return parse_duration(DEFAULT_PERIOD) if period_s is None else period_s
+
+
+def _configured_period(
+    volume: PersistentVolume, storage_class: KubeObject | None, settings: KubeObject | None
+) -> float | None:
     class_setting = (storage_class, PERIOD) if storage_class is not None else (volume, CLASS_PERIOD)
     for source, key in ((volume, PERIOD), class_setting, (settings, PERIOD)):
         if source is not None and key in source.metadata.annotations:
@@ -98,7 +116,7 @@ def period_of(volume: PersistentVolume, storage_class: KubeObject | None, settin
                 return parse_duration(source.metadata.annotations[key])
             except ValueError:  # an older member accepted the invalid value, and a typo must not erase data
                 return parse_duration(DEFAULT_PERIOD)
-    return 0.0
+    return None
 
 
 def restore_problem(trashed: TrashedVolume | None, claim: PersistentVolumeClaim, namespace_uid: str) -> str:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import os
 import tarfile
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -24,7 +25,7 @@ class LongPaths:
     """Shortens the paths of a pax archive on its way to `output`. Its methods raise OSError."""
 
     def __init__(self, directory: Path, output: Callable[[bytes], object]) -> None:
-        self._directory = directory.resolve()
+        self._directory = directory
         self._output = output
         self._holding = f".long-paths-{SystemEntropy().token(12)}".encode()
         self._held: dict[bytes, bytes] = {}  # by an entry's final path: where tar unpacks it
@@ -75,19 +76,33 @@ class LongPaths:
             raise OSError("the archive is truncated")
         if not self._held:
             return
-        root = self._directory.stat()
-        for final, held in reversed(self._held.items()):
-            source, target = self._directory / os.fsdecode(held), self._directory / os.fsdecode(final)
-            if not os.path.lexists(source):
-                continue  # tar ignores the `path` of a sparse file
-            if not target.parent.resolve().is_relative_to(self._directory):
-                raise OSError("the archive has a path that leads out of the volume")
-            parent = target.parent.stat()
-            source.rename(target)
-            os.utime(target.parent, ns=(parent.st_atime_ns, parent.st_mtime_ns))
-        if (holding := self._directory / os.fsdecode(self._holding)).exists():
-            holding.rmdir()
-        os.utime(self._directory, ns=(root.st_atime_ns, root.st_mtime_ns))
+        with self._editing(b".") as root:
+            with suppress(FileExistsError):
+                os.mkdir(self._holding, dir_fd=root)
+            for final, held in reversed(self._held.items()):
+                (parent, name), number = final.rsplit(b"/", 1), held.rpartition(b"/")[2]
+                with self._editing(self._holding) as source:
+                    # Nothing is there for the `path` of a sparse file, which tar ignores.
+                    if os.access(number, os.F_OK, dir_fd=source, follow_symlinks=False):
+                        with self._editing(parent) as target:
+                            os.rename(number, name, src_dir_fd=source, dst_dir_fd=target)
+            os.rmdir(self._holding, dir_fd=root)
+
+    @contextmanager
+    def _editing(self, path: bytes) -> Iterator[int]:
+        """Open a directory of the volume without following any link, and restore its times when the block ends."""
+        handle = os.open(self._directory, os.O_DIRECTORY)
+        try:
+            for name in path.split(b"/"):
+                if name == b"..":
+                    raise OSError("the archive has a path that leads out of the volume")
+                parent, handle = handle, os.open(name, os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=handle)
+                os.close(parent)
+            status = os.fstat(handle)
+            yield handle
+            os.utime(handle, ns=(status.st_atime_ns, status.st_mtime_ns))
+        finally:
+            os.close(handle)
 
 
 def _size(header: bytes) -> int:

@@ -36,7 +36,11 @@ def unreported(notes: Path, known_names: Container[str]) -> list[node_pb2.Replac
     """Return the replaced data that the control plane does not know yet, and delete the other notes."""
     reports = []
     for note in notes.glob(f"{NOTE_PREFIX}*"):
-        uid, volume = note.name.removeprefix(NOTE_PREFIX), PersistentVolume.decode(note.read_bytes())
+        try:
+            uid, volume = note.name.removeprefix(NOTE_PREFIX), PersistentVolume.decode(note.read_bytes())
+        except msgspec.MsgspecError:
+            note.unlink()  # the data is listed as orphaned
+            continue
         path = provisioned.path_of(volume).with_name(f"pvc-{uid}")
         with provisioned.volume_lock(volume):
             if path.name in known_names or not (path.exists() or staging.image_at(path).exists()):

@@ -86,7 +86,7 @@ class Trash:
         self._worked_at = clock.monotonic()
         self._freed_at: dict[int | None, float] = {}  # by device
         self._requests: list[tuple[int, str, int]] = []  # the device, namespace and bytes of each `make_room`
-        self._has_replaced = True  # whether there may be replaced data to report
+        self._replaced_at: float | None = clock.monotonic()  # None while there is no replaced data to report
 
     def paths(self) -> set[str]:
         """Return the paths of the trashed volumes. Any thread may call this."""
@@ -94,7 +94,7 @@ class Trash:
 
     def collect_replaced(self) -> None:
         """Put the data that a restore has just replaced into the trash. Any thread may call this."""
-        self._has_replaced = True
+        self._replaced_at = self._clock.monotonic()
 
     def keep_free(self, directory: Path) -> int:
         """Return the free bytes below which a disk loses trash or pods. Blocks, and raises OSError."""
@@ -155,19 +155,21 @@ class Trash:
                 await self._sleep(TICK_S)
 
     async def _report_replaced(self) -> None:
+        """Report replaced data at growing intervals, because a leader of an older version never answers."""
+        reported_at = 0.0
         while True:
-            if self._has_replaced:
-                self._has_replaced = False
+            now, since = self._clock.monotonic(), self._replaced_at
+            if since is not None and now - reported_at >= (now - since) / 4:
+                reported_at = now
                 try:
-                    for report in await self._in_thread(
-                        replaced.unreported, self._notes, {*self._trash, *self._volumes}
-                    ):
-                        self._send(node_pb2.AgentMessage(replaced_data=report))
-                        self._has_replaced = True
+                    reports = await self._in_thread(replaced.unreported, self._notes, {*self._trash, *self._volumes})
                 except OSError as error:
-                    log.warning(
-                        "replaced data cannot be moved to the trash, and stays as an orphaned volume: %s", error
-                    )
+                    log.warning("replaced data cannot be moved to the trash, will retry: %s", error)
+                else:
+                    for report in reports:
+                        self._send(node_pb2.AgentMessage(replaced_data=report))
+                    if not reports and self._replaced_at == since:
+                        self._replaced_at = None
             await self._sleep(TICK_S)
 
     def _unused(self) -> list[TrashedVolume]:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -102,6 +104,47 @@ def test_a_backup_restores_a_claim_and_a_namespace_and_a_volume_moves(lab: Lab, 
         assert {image["namespace"] for image in images if image["name"].endswith("/own")} == {namespace, copy}
     finally:
         lab.run("delete", "namespace", copy, "--wait=false")
+
+
+def test_a_reinstalled_application_gets_all_its_data_or_none(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    flags = repository_flags(tmp_path)
+    restore = ("backup", "restore", "-n", namespace, *flags)
+
+    def advice(output: str, start: str) -> list[str]:
+        return shlex.split(re.findall(f"`steer ({start}[^`]+)`", output)[-1])
+
+    def rows(claim: str) -> str:
+        volume = lab.client.get("pv", lab.client.get("pvc", claim, namespace)["spec"]["volumeName"])
+        node = volume["metadata"]["annotations"]["volume.kubernetes.io/selected-node"]
+        return lab.on(node, f"grep -rhaoE '(old|new)-rows' {volume['spec']['local']['path']}* | sort -u")
+
+    start_database(lab, namespace)
+    scale(lab, namespace, 3)
+    for number in range(3):
+        lab.in_pod(namespace, f"db-{number}", "echo old-rows >/data/rows")
+    scale(lab, namespace, 0)
+    released = lab.client.get("pvc", "data-db-2", namespace)["spec"]["volumeName"]
+    lab.client.patch("pv", released, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
+    lab.steer("delete", "-n", namespace, "pvc/data-db-2")
+    lab.steer("backup", "create", *flags)
+    lab.client.patch("pv", released, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
+    lab.steer("delete", "-n", namespace, "pvc", "--all")
+    scale(lab, namespace, 2)
+    lab.in_pod(namespace, "db-1", "echo new-rows >/data/rows")
+    scale(lab, namespace, 1)
+
+    refused = lab.run(*restore)
+    assert (refused.returncode, "add --overwrite" in refused.stderr) == (1, True), refused.stderr
+    assert lab.run(*restore, "--overwrite").returncode == 1
+    assert rows("data-db-1") == "new-rows\n", "the other claim is in use"
+    scale(lab, namespace, 0)
+    done = lab.run(*restore, "--overwrite")
+    assert done.returncode == 0, done.stderr
+    lab.steer(*restore)
+    lab.steer(*advice(done.stderr, "backup restore"), *flags)
+    assert rows("data-db-0") == rows("data-db-1") == rows(released) == "old-rows\n"
+    lab.steer(*(command := advice(done.stderr, "volume restore")))
+    assert rows(command[command.index("--claim") + 1]) == "new-rows\n"
 
 
 def test_permission_to_read_everything_includes_neither_keys_nor_volume_data(

@@ -18,6 +18,7 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
 from steersman.errors import ApiError
 from steersman.types import Node
+from steersman.types.storage import PersistentVolume
 from steersman_cli.backup.catalog import Backup, SavedVolume
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import label, of_kind
@@ -81,20 +82,22 @@ class VolumeRestorer:
         else:
             async with self._stage(saved, volume, node, is_own_copy=is_own_copy, moves=moves) as commit:
                 result = await commit()
-        if result.replaced:
+        if result.replaced and not await self._has_no_trash(volume):
             await self._report_replaced(volume, result.replaced)
         return result.layout
+
+    async def _has_no_trash(self, volume: Document) -> bool:
+        with suppress(ApiError):  # a restore needs no access to the trash's settings
+            return not await trash.period_of_replaced(self.client, PersistentVolume.from_dict(volume))
+        return False
 
     async def _report_replaced(self, volume: Document, name: str) -> None:
         claim = volume["spec"].get("claimRef", {})
         subject = f"the previous data of {claim.get('name', volume['metadata']['name'])}"
         with suppress(TimeoutError, ApiError):
             async with asyncio.timeout(TRASH_WAIT_S):
-                while (document := await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name)) is None:
+                while await recovery.get_or_none(self.client, trash.TrashedVolume.PLURAL, name) is None:
                     await asyncio.sleep(recovery.POLL_S)
-            if document["spec"]["expirationTime"] <= document["metadata"]["creationTimestamp"]:
-                self.progress.warn(f"{subject} is erased, because the trash is off for its volume")
-                return
             new_claim = f"replaced-{name.removeprefix('pvc-')[:8]}"
             command = shell_command(
                 "steer volume restore {} --claim {}", name, new_claim, namespace=claim.get("namespace")
@@ -108,6 +111,10 @@ class VolumeRestorer:
         self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
     ) -> AsyncIterator[transfer.Commit]:
         self._check_mode(saved, volume)
+        if self.overwrite and volume_state(volume) != State.EMPTY and not moves and await self._has_no_trash(volume):
+            self.progress.warn(
+                f"the current data of {volume['metadata']['name']} will be erased, because its trash period is 0"
+            )
 
         async def archive() -> AsyncGenerator[bytes, None]:
             if moves:  # the node has accepted the transfer, so it has no other data at that place

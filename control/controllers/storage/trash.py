@@ -34,16 +34,15 @@ from steersman._reconciliation.intents import (
 from steersman._wallclock import is_future
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Namespace, Node
-from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman_common import localvolumes as local
 from steersman_common.trash import (
     AGE,
     NAMESPACE_UID,
     RESTORED_FROM,
     RESTORING,
-    SETTINGS_NAMESPACE,
     TrashedVolume,
-    period_of,
+    period_of_replaced,
     restore_problem,
 )
 from steersman_common.volumedata import DATA_ID
@@ -109,10 +108,7 @@ async def trash_replaced(
     spec = {source: {"path": str(path)}, "persistentVolumeReclaimPolicy": "Delete"}
     document = merge_patch(document, {"metadata": metadata, "spec": spec})
     volume = PersistentVolume.from_dict(document)
-    classes = {storage_class.name: storage_class for storage_class in await client.list(StorageClass)}
-    period_s = period_of(
-        volume, classes.get(volume.spec.storage_class_name), await client.get(Namespace, SETTINGS_NAMESPACE)
-    )
+    period_s = await period_of_replaced(client, volume)
     await client.create(_trashed_volume(volume, Disposal(document, period_s, None), now))
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import io
 import json
 import os
 import signal
 import subprocess
+import tarfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,16 +21,17 @@ import pytest
 from lab import cgroups
 from node.host import mounts
 from node.host.commands import run
+from node.podspec.environment import ConfigError
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, freezer, freezing, inventory, provisioned, replaced, staging
+from node.volumes import archives, diskimage, freezer, freezing, inventory, provisioned, replaced, shared, staging
 from node.volumes.transfer import export
 from node.volumes.transfer.streams import VolumeStreams
 from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
 from steersman_cli.volumes.listing import compare
 from steersman_cli.volumes.recovery import affinity
-from steersman_common.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from steersman_common.localvolumes import LAYOUT, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from tests.patience import wait_until
 
 Frame, Start = pb.StreamFrame, pb.VolumesStart
@@ -307,3 +310,47 @@ async def test_replaced_data_is_kept_and_reported_until_it_is_in_the_trash(host:
     kept = host.document(2, local={"path": str(host.parent / f"pvc-{report.uid}")})
     assert (host.mount(kept) / "rows").read_text() == "newer"
     assert replaced.unreported(host.notes, [f"pvc-{report.uid}"]) == replaced.unreported(host.notes, ()) == []
+
+
+@pytest.mark.parametrize(("layout", "renames"), [("image", 1), ("image", 2), ("directory", 1), ("shared", 1)])
+async def test_a_swap_that_stops_halfway_keeps_the_old_data_and_starts_no_pod(
+    host: Host, monkeypatch: pytest.MonkeyPatch, layout: str, renames: int
+) -> None:
+    document = host.document(1, watched=layout != "image")
+    path = host.mount(document)
+    archive = await host.export(document)
+    (path / "rows").write_text("newer")
+    if layout == "shared":
+        monkeypatch.setattr(shared, "check", Mock())
+        document["spec"]["hostPath"], document["metadata"]["uid"] = document["spec"].pop("local"), "1"
+        document["metadata"]["annotations"][LAYOUT] = "directory"
+    allowed = iter(range(renames))
+
+    def rename(source: Path, target: Path) -> None:
+        if target.name.startswith("pvc-") and next(allowed, None) is None:
+            raise InterruptedError("stopped")
+        source.replace(target)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "rename", rename)
+        assert await host.restore(document, archive, Start.IMPORT_OVERWRITE) == "stopped"
+    with pytest.raises(ConfigError, match="is missing"):
+        shared.prepare(PersistentVolume.from_dict(document), path) if layout == "shared" else host.mount(document)
+    (report,) = replaced.unreported(host.notes, ())
+    kept = host.document(2, local={"path": str(host.parent / f"pvc-{report.uid}")})
+    assert (host.mount(kept) / "rows").read_text() == "newer"
+    assert await host.restore(document, archive, Start.IMPORT_OVERWRITE) == ""
+
+
+def test_a_long_path_never_follows_a_link_out_of_the_volume(tmp_path: Path) -> None:
+    volume, outside, archive = tmp_path / "volume", tmp_path / "outside", io.BytesIO()
+    volume.mkdir()
+    outside.mkdir()
+    link = tarfile.TarInfo("./" + "/".join(["d" * 240] * 12))
+    link.type, link.linkname = tarfile.SYMTYPE, str(outside)
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        tar.addfile(link)
+        tar.addfile(tarfile.TarInfo(f"{link.name}/{'f' * 240}"))
+    with pytest.raises(NotADirectoryError), archives.unpacking(volume) as write:
+        write(archive.getvalue())
+    assert not any(outside.iterdir())
