@@ -54,7 +54,10 @@ class Point(NamedTuple):
 
 
 class Injector:
-    """Counts steps, passes each point to `record`, and triggers the point whose ID is `target`."""
+    """Counts steps, passes each point to `record`, and triggers the point whose ID is `target`.
+
+    The target "kill #3" is the third point with `Fault.KILL`, whatever its step.
+    """
 
     current: ClassVar[Injector]  # the installed one
 
@@ -74,7 +77,8 @@ class Injector:
             for fault in faults:
                 point = Point(fault, name, self._counts[name], detail)
                 self._record(point)
-                if point.id == self._target:
+                self._counts[fault] += 1
+                if self._target in (point.id, f"{fault} #{self._counts[fault]}"):
                     if fault is Fault.KILL:
                         _kill()
                     return fault
