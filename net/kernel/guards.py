@@ -23,7 +23,13 @@ def bridge_table(sources: RuleTable) -> Table:
     sender = "iifname . ether saddr"  # the bridge would send a neighbour's packets to a pod that uses its MAC address
     chains = {
         "other-sources": FixedChain(
-            "", (f"{sender} . arp saddr ip @own-ip accept", f"{sender} vmap @routers", "counter drop")
+            "",
+            (
+                f"{sender} . arp saddr ip @own-ip accept",
+                "ip6 daddr ff02::/16 drop",  # uncounted, because every pod's kernel sends MLD reports from `::`
+                f"{sender} vmap @routers",
+                "counter drop",
+            ),
         ),
         # Runs before br_netfilter, which Docker may turn on, and which switches Service packets after translating them.
         "unicast": FixedChain(

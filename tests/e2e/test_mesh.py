@@ -5,6 +5,7 @@ from __future__ import annotations
 from node.envoy import sandbox
 from steersman.types import Node
 from steersman_common import mesh, tracing
+from steersman_common.ipfamilies import host_port
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 ASK = "timeout 5 wget -q -S -O - http://{}/ 2>&1"
@@ -35,7 +36,7 @@ def test_one_label_joins_a_service_to_the_mesh(lab: Lab, namespace: str) -> None
         return lab.in_pod(namespace, "client", f"{ASK.format(where)} || true")
 
     eventually(lambda: "says web" in ask(), "the Service answers through the mesh")
-    assert "says web" not in ask(f"{one.status.pod_ip}:8080"), "past the mesh nobody comes to its pods"
+    assert "says web" not in ask(host_port(one.status.pod_ips[-1].ip, 8080)), "past the mesh nobody comes to its pods"
 
     lab.apply(pod("latecomer", node=first), namespace=namespace)  # it is in no Service, so nothing else changes
     lab.wait_ready(namespace, "latecomer")
