@@ -27,6 +27,7 @@ from net.plan import (
     Port,
     Route,
     Underlay,
+    Uplink,
     announced,
     desired,
     difference,
@@ -39,7 +40,7 @@ from net.plan import (
 )
 from net.running import NetworkResources
 from net.services.announcements import Announcements
-from net.services.neighbours import open_segment
+from net.services.neighbours import Segment, open_segment
 from net.view import HostNetwork
 from steersman_common.ipfamilies import IPV6, family_of
 from steersman_common.logs import fields
@@ -68,7 +69,9 @@ class LinkKeeper:
         self.pod_cidr = ""
         self.attachments: dict[str, Attachment] = {}  # by link name
         self.routed: dict[str, Peer] = {}  # the peers that are configured in the kernel
-        self.announcements = Announcements(self._take_address, self._release_address)
+        self.announcements = Announcements(self._take_address, self._release_address, self._open_segment)
+        self._adopted: Mapping[str, Uplink] = {}
+        self._announce_lock = asyncio.Lock()
         self._cluster = cluster
         self._encryption = encryption
         self._resources = resources
@@ -145,14 +148,29 @@ class LinkKeeper:
 
     # --- load balancer addresses ---
 
-    async def start_announcing(self) -> None:
-        """Open the missing ARP and NDP sockets, and adopt the addresses that an earlier run assigned."""
+    async def adopt_addresses(self) -> None:
+        """Keep the addresses that an earlier run assigned, until `announce` is called."""
         running = self._resources()
-        addresses = await running.links_thread.run(self._read_balancer_addresses, running)
-        for family in running.links.families:
-            if family not in self.announcements.segments:
-                segment = await running.links_thread.run(open_segment, running.underlay.name, family)
-                self.announcements.open(family, segment, addresses)
+        async with self._announce_lock:
+            claimed = await running.links_thread.run(self._read_balancer_addresses, running)
+            self._adopted = await running.links_thread.run(running.links.uplinks, claimed, running.underlay.name)
+            self.announcements.claimed |= claimed
+
+    async def announce(self, *, recheck: bool = False) -> None:
+        """Announce the addresses that are assigned to this node. `recheck` looks up their interfaces again."""
+        async with self._announce_lock:
+            running, uplinks = self._resources(), self.announcements.uplinks
+            addresses = {ip for ips in self._cluster.balancers.values() for ip in ips if self._is_usable(ip)}
+            if recheck or addresses != uplinks.keys():
+                uplinks = await running.links_thread.run(running.links.uplinks, addresses, running.underlay.name)
+            await self.announcements.follow(uplinks)
+
+    async def _open_segment(self, uplink: Uplink) -> Segment:
+        return await self._resources().links_thread.run(open_segment, uplink.name, uplink.family)
+
+    def _announced(self, address: str) -> list[Item]:
+        uplink = self.announcements.uplinks.get(address) or self._adopted.get(address)
+        return announced(address, uplink.name if uplink else self._resources().underlay.name)
 
     def _read_balancer_addresses(self, running: NetworkResources) -> set[str]:
         reserved = {gateway(self.pod_cidr), self.host.dns_ip}
@@ -161,12 +179,12 @@ class LinkKeeper:
 
     async def _take_address(self, address: str) -> None:
         running = self._resources()
-        change = Difference((), tuple(announced(address, running.underlay.name)))
+        change = Difference((), tuple(self._announced(address)))
         await running.links_thread.run(self._apply, running, change)
 
     async def _release_address(self, address: str) -> None:
         running = self._resources()
-        await running.links_thread.run(running.links.remove, announced(address, running.underlay.name))
+        await running.links_thread.run(running.links.remove, self._announced(address))
 
     # --- routes and drift ---
 
@@ -225,7 +243,7 @@ class LinkKeeper:
         pods = {attachment.pod_uid: attachment.addresses for attachment in list(self.attachments.values())}
         underlay, claimed = self._resources().underlay, filter(self._is_usable, tuple(self.announcements.claimed))
         items = desired(self.host, self.pod_cidr, underlay, peers, pods, self._encryption.own_keys)
-        return items | {item.key: item for address in claimed for item in announced(address, underlay.name)}
+        return items | {item.key: item for address in claimed for item in self._announced(address)}
 
     def _apply(self, running: NetworkResources, change: Difference) -> None:
         running.links.remove(change.remove)

@@ -91,7 +91,7 @@ class PodNetwork:
                     changed = self._refresh_cluster()
                     await running.links_thread.run(self._encryption.update, self._protection, None)
                     await self._rules.start(pod_cidr, changed)
-                await self._links.start_announcing()
+                await self._links.adopt_addresses()
                 await self._check_links()
                 with suppress(NetworkError, OSError):  # the self-test tries again, and reports it
                     await running.links_thread.run(running.self_test.attach, self._links.pod_gateway(running.underlay))
@@ -130,7 +130,7 @@ class PodNetwork:
         running.set_host(self.host, self._links.pod_cidr)
         self._links.drop_unused_addresses()
         await self._rules.rebuild(self._links.pod_cidr)
-        await self._links.start_announcing()
+        await self._links.adopt_addresses()
         running.settled = False  # these changes are no drift
         await self._links.repair(running)
         outdated, running.firewall = running.firewall, Firewall(self.host, self._links.pod_cidr, running.underlay.name)
@@ -276,9 +276,7 @@ class PodNetwork:
             await self._rules.sync(self._refresh_cluster(), began)
             await self._links.update_routes()
             self._update_firewall()
-        await self._links.announcements.follow(
-            {ip for addresses in self._cluster.balancers.values() for ip in addresses}
-        )
+        await self._links.announce()
 
     def _update_firewall(self) -> None:
         if self._cluster.informed:
@@ -366,6 +364,9 @@ class PodNetwork:
     async def _check_links(self) -> int:
         running = self._require_resources()
         async with self._syncing:
+            self.underlay = running.underlay = await running.links_thread.run(running.links.current, running.underlay)
+            if self._links.announcements.uplinks:
+                await self._links.announce(recheck=True)
             return await self._links.repair(running)
 
     async def _check_rules(self) -> int:

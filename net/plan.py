@@ -279,6 +279,17 @@ class Underlay:
     family: Family = IPV4
 
 
+@dataclass(frozen=True, slots=True)
+class Uplink:
+    """The state of a host interface on which addresses of one family are announced."""
+
+    name: str
+    family: Family
+    index: int = 0
+    mac: str = ""
+    is_up: bool = False
+
+
 def pod_mtu(underlay: Underlay, *, encrypted: bool = False) -> int:
     """Return the underlay's MTU minus the tunnel's overhead."""
     return underlay.mtu - underlay.family.header_bytes - (WIREGUARD_OVERHEAD if encrypted else VXLAN_OVERHEAD)

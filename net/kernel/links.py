@@ -15,7 +15,7 @@ import ipaddress
 import os
 import socket
 import struct
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
@@ -44,6 +44,7 @@ from net.plan import (
     Route,
     Sysctl,
     Underlay,
+    Uplink,
     WireGuardKey,
     WireGuardPeer,
     is_pod_link,
@@ -51,11 +52,12 @@ from net.plan import (
     pod_link,
     pod_neighbours,
 )
+from steersman import _interfaces
 from steersman_common.ipfamilies import IPV4, IPV6, Family, family_of
 
 SIOCGIFINDEX = 0x8933
 IFREQ = struct.Struct("16si20x")  # struct ifreq: name, index
-IFF_UP = 0x1
+IFF_UP, IFF_LOWER_UP = 0x1, 0x10000
 NUD_PERMANENT = 0x80
 NUD_NOARP = 0x40
 NTF_SELF, NTF_PROXY = 0x02, 0x08
@@ -112,6 +114,7 @@ class HostLinks:
         self._thread = thread
         self._route = IPRoute()
         self._index: dict[str, int] = {}
+        self.watched: set[int] = set()  # the indexes of the host's interfaces that the pod network depends on
         self.families: Sequence[Family] = (IPV4,)  # whose addresses, routes and neighbours are read
 
     def close(self) -> None:
@@ -138,6 +141,29 @@ class HostLinks:
         raise NetworkError(
             f"{subject} has the address {host_ip}: set --address to the address of one of the host's interfaces"
         )
+
+    def current(self, underlay: Underlay) -> Underlay:
+        """Return the underlay with its present MTU. Raises NetworkError."""
+        link = self._watch(underlay.name)
+        return replace(underlay, mtu=link.get_attr("IFLA_MTU")) if link else underlay
+
+    def uplinks(self, addresses: Collection[str], underlay: str) -> dict[str, Uplink]:
+        """Return the interface in each address's subnet, or else the underlay. Raises NetworkError."""
+        with _explained("cannot read the host's addresses"):
+            own = sorted(_interfaces.read() if addresses else (), key=lambda own: own.interface != underlay)
+        names = {ip: next((near.interface for near in own if near.is_neighbour(ip)), underlay) for ip in addresses}
+        states = {
+            name: (link["index"], link.get_attr("IFLA_ADDRESS") or "", bool(link["flags"] & IFF_LOWER_UP))
+            for name in set(names.values())
+            if (link := self._watch(name))
+        }
+        return {ip: Uplink(name, family_of(ip), *states.get(name, ())) for ip, name in names.items()}
+
+    def _watch(self, name: str) -> Any:
+        with _explained(f"cannot read the interface {name}"):
+            if link := self._get(name):
+                self.watched.add(link["index"])
+            return link
 
     def read(self, desired: Items) -> Items:
         """Read the current state of the kinds of items that we manage.
@@ -398,7 +424,7 @@ class HostLinks:
         self._route.neigh(
             "replace",
             dst=item.address,
-            ifindex=self._require_index(item.link),
+            ifindex=_index_of(item.link),
             flags=NTF_PROXY,
             protocol=ROUTE_PROTOCOL,
         )

@@ -19,7 +19,7 @@ RTMGRP_LINK, RTMGRP_NEIGH, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE = 0x1, 0x4, 0x1
 RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE = 0x100, 0x400
 NFNLGRP_NFTABLES = 7
 NETLINK_ADD_MEMBERSHIP = 1
-RTM_NEWLINK, RTM_DELLINK, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH = 16, 17, 21, 25, 29
+RTM_NEWLINK, RTM_DELLINK, RTM_NEWADDR, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH = 16, 17, 20, 21, 25, 29
 REMOVALS = {RTM_DELLINK, RTM_DELADDR, RTM_DELROUTE, RTM_DELNEIGH}
 IFF_UP = 1
 BUFFER = 1 << 20  # bytes the kernel may queue for us: a bulk change of 1,000 Services fits
@@ -49,14 +49,15 @@ def headers(data: bytes) -> Iterator[tuple[int, int]]:
         offset += (length + 3) & ~3
 
 
-def links_disturbed(data: bytes, own_links: Collection[int]) -> bool:
-    """Whether something was removed, or one of our own links (by interface number) is down."""
+def links_disturbed(data: bytes, own_links: Collection[int], watched: Collection[int] = ()) -> bool:
+    """Whether something was removed, the host got an address, our own link is down, or a watched link changed."""
     for kind, offset in headers(data):
         if kind in REMOVALS:
             return True
-        if kind == RTM_NEWLINK and offset + 28 <= len(data):
+        if kind in (RTM_NEWLINK, RTM_NEWADDR) and offset + 28 <= len(data):
             index, flags = struct.unpack_from("=iI", data, offset + 20)
-            if index in own_links and not flags & IFF_UP:
+            is_down = kind == RTM_NEWLINK and not flags & IFF_UP
+            if is_down if index in own_links else kind == RTM_NEWADDR or index in watched:
                 return True
     return False
 
@@ -73,13 +74,16 @@ class DriftWatch:
         self,
         sockets: tuple[socket.socket, socket.socket],
         own_links: Callable[[], Collection[int]],
+        watched: Collection[int],
         on_links: Callable[[], None],
         on_rules: Callable[[], None],
     ) -> None:
         self._sockets = sockets
         self._loop = asyncio.get_running_loop()
         routing, rules = sockets
-        self._loop.add_reader(routing, self._read, routing, lambda data: links_disturbed(data, own_links()), on_links)
+        self._loop.add_reader(
+            routing, self._read, routing, lambda data: links_disturbed(data, own_links(), watched), on_links
+        )
         self._loop.add_reader(rules, self._read, rules, rules_changed, on_rules)
 
     @staticmethod

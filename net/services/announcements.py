@@ -3,7 +3,8 @@
 The control plane assigns each address to one node. That node first probes with ARP or NDP, and waits while another host
 still answers. An address is therefore never on two hosts, and it stays on a working host that has only lost contact
 with the control plane. The node then adds the address to its pod bridge, where the kernel answers for it even while no
-agent runs. Gratuitous announcements point the neighbours at this host at once.
+agent runs. Gratuitous announcements point the neighbours at this host at once. They are repeated when the interface
+is recreated, comes up again or changes its MAC address.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ from __future__ import annotations
 import asyncio
 import errno
 import logging
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 
+from net.plan import Uplink
 from net.services.neighbours import Segment
 from steersman_common.cancellation import cancel_and_wait
-from steersman_common.ipfamilies import Family, family_of
 
 log = logging.getLogger(__name__)
 
@@ -33,61 +34,69 @@ class Announcements:
     Args:
         take: assigns an address to this host.
         release: removes an address from this host.
+        open_segment: opens a socket on an interface.
     """
 
-    def __init__(self, take: AssignAddress, release: AssignAddress) -> None:
+    def __init__(
+        self, take: AssignAddress, release: AssignAddress, open_segment: Callable[[Uplink], Awaitable[Segment]]
+    ) -> None:
         self.claimed: set[str] = set()
+        self.uplinks: Mapping[str, Uplink] = {}  # where each desired address is announced
         self._take = take
         self._release = release
+        self._open_segment = open_segment
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self.segments: dict[Family, Segment] = {}
+        self._segments: dict[Uplink, Segment] = {}
         self._answered: set[str] = set()
 
-    def open(self, family: Family, segment: Segment, addresses: Collection[str]) -> None:
-        """Start listening for one family. `addresses` were assigned by an earlier run."""
-        self.segments[family] = segment
-        self.claimed = self.claimed.difference(family.select(self.claimed)).union(family.select(addresses))
-        asyncio.get_running_loop().add_reader(segment.channel, self._read, segment)
+    async def follow(self, desired: Mapping[str, Uplink]) -> None:
+        """Claim these addresses as soon as they are free, and release all others. Calls must not overlap."""
+        for address in [address for address in self._tasks if desired.get(address) != self.uplinks[address]]:
+            await cancel_and_wait(self._tasks.pop(address))
+        for address in self.claimed - desired.keys():
+            self.claimed.discard(address)
+            await self._release(address)
+            log.info("stopped announcing address %s", address)
+        self.uplinks = desired
+        self._close_segments(self._segments.keys() - desired.values())
+        for address, uplink in desired.items():
+            if address in self._tasks or not uplink.is_up:
+                continue
+            if uplink not in self._segments:
+                try:
+                    segment = self._segments[uplink] = await self._open_segment(uplink)
+                except OSError as error:
+                    log.warning("cannot announce address %s on %s, will retry: %s", address, uplink.name, error)
+                    continue
+                asyncio.get_running_loop().add_reader(segment.channel, self._read, segment)
+            self._tasks[address] = asyncio.create_task(self._claim(address, uplink), name=f"announce {address}")
 
-    async def follow(self, desired: Collection[str]) -> None:
-        """Claim these addresses as soon as they are free, and release all others."""
-        for address in [address for address in (*self._tasks, *self.claimed) if address not in desired]:
-            if task := self._tasks.pop(address, None):
-                await cancel_and_wait(task)
-            if address in self.claimed:
-                self.claimed.discard(address)
-                await self._release(address)
-                log.info("stopped announcing address %s", address)
-        for address in desired:
-            if address not in self._tasks and family_of(address) in self.segments:
-                self._tasks[address] = asyncio.create_task(self._claim(address), name=f"announce {address}")
-
-    async def _claim(self, address: str) -> None:
-        wait_logged = False
-        while address not in self.claimed:
-            if await self._is_taken(address):
+    async def _claim(self, address: str, uplink: Uplink) -> None:
+        """Probe even for an address that this host has: another host may have taken over while the link was down."""
+        segment, wait_logged = self._segments[uplink], False
+        while True:
+            if await self._is_taken(address, segment):
                 if not wait_logged:
                     log.info("address %s is still announced by another host, waiting", address)
                 wait_logged = True
-                await asyncio.sleep(CONFLICT_RETRY_S)
-                continue
-            self.claimed.add(address)  # recorded first, so that a concurrent check of the links completes it
-            try:
-                await self._take(address)
-            except Exception:
-                log.exception("cannot assign address %s to this host, will retry", address)
-                self.claimed.discard(address)
-                await asyncio.sleep(CONFLICT_RETRY_S)
-                continue
-            log.info("announcing address %s from this host", address)
+            else:
+                self.claimed.add(address)  # recorded first, so that a concurrent check of the links completes it
+                try:
+                    await self._take(address)
+                    break
+                except Exception:
+                    log.exception("cannot assign address %s to this host, will retry", address)
+                    self.claimed.discard(address)
+            await asyncio.sleep(CONFLICT_RETRY_S)
+        log.info("announcing address %s from this host, on %s", address, uplink.name)
         for pause in REPEATS_S:
             await asyncio.sleep(pause)
-            _send(self.segments[family_of(address)].announce, address)
+            _send(segment.announce, address)
 
-    async def _is_taken(self, address: str) -> bool:
+    async def _is_taken(self, address: str, segment: Segment) -> bool:
         self._answered.discard(address)
         for _ in range(PROBES):
-            _send(self.segments[family_of(address)].probe, address)
+            _send(segment.probe, address)
             await asyncio.sleep(PROBE_S)
             if address in self._answered:
                 return True
@@ -111,8 +120,11 @@ class Announcements:
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
         self._tasks.clear()
-        while self.segments:
-            _, segment = self.segments.popitem()
+        self.uplinks = {}
+        self._close_segments(list(self._segments))
+
+    def _close_segments(self, uplinks: Collection[Uplink]) -> None:
+        for segment in map(self._segments.pop, uplinks):
             asyncio.get_running_loop().remove_reader(segment.channel)
             segment.channel.close()
 

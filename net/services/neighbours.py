@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import fcntl
+import os
 import socket
 import struct
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, Protocol
 
 from steersman_common.ipfamilies import IPV4, Family
 
 ETH_P_ARP: Final = 0x0806
+SIOCGIFHWADDR: Final = 0x8927
 REQUEST, REPLY = 1, 2
 BROADCAST, ZERO_MAC = b"\xff" * 6, b"\0" * 6
 
@@ -42,7 +47,7 @@ def open_segment(interface: str, family: Family) -> Segment:
         link.bind((interface, ETH_P_ARP))
         mac = link.getsockname()[4]
         if family is IPV4:
-            return _Arp(link.dup(), mac)
+            return _Arp(link.dup(), mac, frozenset(_own_macs(link)))
     with socket.socket(socket.AF_INET6, RAW, socket.IPPROTO_ICMPV6) as icmp:
         blocked = [0xFFFFFFFF] * 8
         blocked[ADVERTISEMENT // 32] ^= 1 << ADVERTISEMENT % 32
@@ -51,6 +56,12 @@ def open_segment(interface: str, family: Family) -> Segment:
         icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)  # RFC 4861 discards any other limit
         icmp.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
         return _Ndp(icmp.dup(), mac)
+
+
+def _own_macs(channel: socket.socket) -> Iterator[bytes]:
+    for _, name in socket.if_nameindex():
+        with suppress(OSError):  # the interface was removed just now
+            yield fcntl.ioctl(channel, SIOCGIFHWADDR, struct.pack("40s", os.fsencode(name)))[18:24]
 
 
 def message(operation: int, mac: bytes, sender: str, target: str) -> bytes:
@@ -71,6 +82,7 @@ def holder(frame: bytes) -> tuple[str, bytes]:
 class _Arp:
     channel: socket.socket
     mac: bytes
+    own_macs: frozenset[bytes]  # a host's other interfaces on the same segment answer its probes too
 
     def probe(self, address: str) -> None:
         self.channel.send(message(REQUEST, self.mac, IPV4.unspecified, address))  # RFC 5227
@@ -81,7 +93,7 @@ class _Arp:
 
     def receive(self) -> str:
         address, mac = holder(self.channel.recv(2048))
-        return address if mac != self.mac else ""
+        return address if mac not in self.own_macs else ""
 
 
 @dataclass(slots=True)

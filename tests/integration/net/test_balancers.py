@@ -60,6 +60,33 @@ async def test_an_address_answers_and_moves_only_when_its_host_is_gone(world, cl
         await until(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are notified")
 
 
+@pytest.mark.parametrize("change", ["recreated", "mac", "second interface"])
+async def test_neighbours_are_notified_when_the_interface_changes(world, client, change):
+    host, mac = world.hosts[0], "02:00:00:00:77:01"
+    address, name = ("172.29.78.200", "eth1") if change == "second interface" else (BALANCER, "eth0")
+    balanced(world, host, [], balancer=address)
+    await world.sync()
+    await host.network._links.announcements._tasks[address]
+    world.ip("neigh", "replace", address, "lladdr", _mac(world, host), "dev", "sw0", "nud", "stale", netns=client)
+    if change == "mac":
+        world.ip("link", "set", name, "address", mac, netns=host.netns)
+    else:
+        if change == "recreated":
+            world.ip("link", "del", name, netns=host.netns)
+        pair = f"link add new up master sw0 type veth peer name {name} address {mac} netns {host.netns}"
+        world.ip(*pair.split(), netns=client)
+        own = host.addresses[0] if change == "recreated" else "172.29.78.1"
+        world.ip("addr", "add", f"{own}/24", "dev", name, netns=host.netns)
+        world.ip("link", "set", name, "up", netns=host.netns)
+    await until(lambda: mac in world.ip("neigh", "show", address, netns=client), "the neighbour has the new MAC")
+
+
+async def test_pods_follow_the_mtu_of_the_interface(world):
+    pod = await world.pod(world.hosts[0])
+    world.ip("link", "set", "eth0", "mtu", "1400", netns=world.hosts[0].netns)
+    await until(lambda: "mtu 1350" in world.ip("link", "show", "eth0", netns=pod.netns), "the pod has the new MTU")
+
+
 def _waiting(host: Any) -> str:
     announcements = host.network._links.announcements
     return "another host's" if BALANCER in announcements._answered and BALANCER not in announcements.claimed else ""
