@@ -44,6 +44,7 @@ ENTRIES: Final = {
     "upgrade_cluster": "installer.commands.cluster:upgrade",
     "uninstall_cluster": "installer.commands.cluster:uninstall",
     "restore_cluster": "installer.commands.recovery:restore",
+    "reconnect_cluster": "installer.commands.recovery:reconnect",
     "recover_cluster": "installer.commands.recovery:recover",
     "installer_step": "installer.steps:main",
     "pack_release": "installer.packing:main",

@@ -82,6 +82,7 @@ class MemberConfig:
     initial_cluster: Mapping[str, str] = field(default_factory=dict)
     advertise_grpc: str = ""  # empty: the host of the Raft address, at the gRPC port
     join: tuple[str, ...] = ()  # gRPC addresses of members of the cluster to join, when the data directory is empty
+    peer_hints: tuple[str, ...] = ()  # see `RaftConfig`
     cluster_id: str = ""  # ID of the cluster to join, as reported by a member in `join`
     cluster_cidr: str = "10.244.0.0/16"
     service_cidr: str = "10.96.0.0/16"

@@ -36,7 +36,7 @@ from control.profile import DEFAULT, PROFILES
 from control.store.encryption import DEFAULT_RESOURCES
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
-from steersman_common import logs, memory
+from steersman_common import logs, memory, relocation
 from steersman_common.ipfamilies import MODES
 from steersman_common.limits import allow_all_open_files
 
@@ -486,7 +486,8 @@ async def _run(config: MemberConfig) -> int:
     from control.api.grpc.server import ListenError  # noqa: PLC0415
     from control.member.joining import join  # noqa: PLC0415
     from control.member.member import Member  # noqa: PLC0415
-    from control.raft.interface import RaftError  # noqa: PLC0415
+    from control.member.relocation import locate  # noqa: PLC0415
+    from control.raft.interface import RaftError, RaftListenError  # noqa: PLC0415
     from control.store.recovery import finish_replacement  # noqa: PLC0415
 
     stop = asyncio.Event()
@@ -494,6 +495,7 @@ async def _run(config: MemberConfig) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     member: Member | None = None
+    location, config = locate(config)
     try:
         finish_replacement(config.data_dir)
         joining = asyncio.ensure_future(join(config, SystemClock()))
@@ -516,7 +518,10 @@ async def _run(config: MemberConfig) -> int:
             return 0
         starting.result()
     except (ConfigError, CertificateError, ListenError, RaftError, OSError) as error:
-        if isinstance(error, OSError) and not isinstance(error, ListenError):
+        is_listener = isinstance(error, ListenError | RaftListenError)
+        if is_listener and location.is_missing:
+            problem = f"this host does not have the address {location.address}: {relocation.CHOOSE_ADDRESS}"
+        elif isinstance(error, OSError) and not is_listener:
             path = error.filename or config.data_dir
             problem = (
                 f"cannot start: {path}: {error.strerror or error}. Fix the disk problem, then start the member again"
@@ -534,11 +539,13 @@ async def _run(config: MemberConfig) -> int:
     gc.collect()
     gc.freeze()
     trimming = asyncio.create_task(memory.trim_after_bursts(collect=member.release_memory))
+    moved = asyncio.create_task(location.wait_for_change(lambda: bool(member.leadership.leader)))
+    moved.add_done_callback(lambda _: stop.set())
     await stop.wait()
     trimming.cancel()
     log.info("stopping")
     await member.stop()
-    return 0
+    return moved.result() if moved.done() else 0
 
 
 main.add_command(offline.snapshot)

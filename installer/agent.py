@@ -105,7 +105,7 @@ def readiness_problem(host: Host, flags: Flags) -> str:
     The agent's health is checked first, because a Node stays Ready for a while after its agent has stopped.
     """
     name = flags.get("--name")
-    if problem := _health_problem(flags):
+    if problem := health_problem(flags):
         return problem
     node_identity = identity(host)
     assert node_identity is not None
@@ -115,7 +115,7 @@ def readiness_problem(host: Host, flags: Flags) -> str:
     return "" if node.ready else f"node {name} is not Ready: {condition.message if condition else 'no status yet'}"
 
 
-def _health_problem(flags: Flags) -> str:
+def health_problem(flags: Flags) -> str:
     """Ask the agent's loopback listener. After a rollback, the agent has an earlier release's default port."""
     defaults = [DEFAULTS[METRICS_FLAG], f"{formerport.HOST}:{formerport.PORT}"]
     is_configured = any(flag.name == METRICS_FLAG for flag in flags)

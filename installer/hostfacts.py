@@ -191,6 +191,11 @@ def judge(facts: dict[str, Any], required: Requirements) -> list[str]:
         problems.append(
             f"none of its interfaces has the address {required.address}: use one of "
             f"{', '.join(facts['addresses']) or 'its own'}, because hosts cannot reach each other through NAT"
+            + (
+                ". If its address has changed, run `sudo steer cluster reconnect --address NEW_ADDRESS`"
+                if facts["cluster"]
+                else ""
+            )
         )
     if facts["other_owner"]:
         problems.append(

@@ -70,6 +70,12 @@ def server_url(flags: Flags) -> str:
     return f"https://{flags.get('--api-address') or address}:{port}"
 
 
+def local_server_url(flags: Flags) -> str:
+    """The URL for kubectl on this host, which stays valid when the host's address changes."""
+    listen, _, port = flags.get("--rest-listen").rpartition(":")
+    return f"https://127.0.0.1:{port}" if listen == "0.0.0.0" and not flags.get("--api-address") else server_url(flags)
+
+
 def has_raft(flags: Flags) -> bool:
     return flags.get("--store", EMBEDDED) == EMBEDDED
 
@@ -183,7 +189,10 @@ def unhealthy_voters(members: pb.MembersResponse) -> list[str]:
 
 
 def readiness_problem(host: Host, flags: Flags) -> str:
-    pki = PkiFolder(host.layout.pki)
+    return probe_readiness(PkiFolder(host.layout.pki), flags)
+
+
+def probe_readiness(pki: PkiFolder, flags: Flags) -> str:
     try:
         tls = ssl.create_default_context(cafile=pki.ca_certificate)
         tls.load_cert_chain(pki.certificate, pki.key)

@@ -23,6 +23,7 @@ SAVED_SYSTEM_FILES: Final = "system-files.json"
 # the cluster would be less secure.
 KEPT_FLAGS: Final = (
     *("--server", "--ca-hash", "--api-address", "--store"),
+    *("--address", "--raft-listen", "--advertise-grpc"),
     *("--profile", "--encrypt", "--audit-", "--admission-", "--pod-network-allowed-sources"),
     *("--oidc-", "--token-auth-file", "--service-account-issuer", "--api-audience"),
 )

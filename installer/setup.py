@@ -24,6 +24,7 @@ from steersman import Client
 from steersman.clock import SystemClock, parse_time
 from steersman_cli.machine.jointokens import JoinToken
 from steersman_common.ipfamilies import canonical, family_of, host_of
+from steersman_common.shell import shell_command
 
 DEFAULT_CLUSTER: Final = "steersman"
 NODE_TOKEN_TTL_S: Final = 24 * 3600
@@ -62,11 +63,11 @@ def _own_name_and_address(host: Host, options: Options, inherited: Flags, server
     member_flags, agent_flags = (units.installed_flags(host.layout, unit) or Flags() for unit in (MEMBER, AGENT))
     name = member_flags.get("--name") or agent_flags.get("--name")
     address = member.address_of(member_flags) or agent_flags.get("--address")
-    for flag, installed, given in (("--name", name, options.name), ("--address", address, options.address)):
-        if installed and given and installed not in (given, canonical(given)):
-            raise InstallError(
-                f"this host is installed with {flag} {installed}: to change it, run `steer cluster uninstall`"
-            )
+    if name and options.name not in ("", name):
+        raise InstallError(f"this host is installed with --name {name}, and cannot be renamed: leave out --name")
+    if address and options.address and address not in (options.address, canonical(options.address)):
+        command = shell_command("sudo steer cluster reconnect --address {}", options.address)
+        raise InstallError(f"this host uses the address {address}: leave out --address, or change it with `{command}`")
     if not (address := address or options.address):
         address = preflight.default_address(server, host_family(inherited.updated(options.control_flags)))
     preflight.check_address(address)
@@ -243,11 +244,8 @@ def _finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: floa
         agent.label_control_host(host, client, plan.name)
     members = client.members()
     member.warn_if_even(host, members.voters)
-    addresses = [member.grpc_address(plan.member), *(other.grpc_address for other in members.members)]
     server = member.server_url(plan.member)
-    written = userconfig.add(
-        host, plan.settings.cluster.split()[0], list(dict.fromkeys(filter(None, addresses))), server
-    )
+    written = userconfig.add(host, plan.settings.cluster.split()[0], plan.member, members)
     return _result(plan) | {"server": server, "configFiles": list(map(str, written))}
 
 

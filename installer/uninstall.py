@@ -168,7 +168,7 @@ def _leave(host: Host, effect: Effect, timeout_s: float, *, force: bool) -> Jour
             _remove_member_and_node(host, flags, agent_flags)
             effect = Effect.LEAVES
     cluster = layout.cluster_file.read_text().split()[0] if layout.cluster_file.exists() else ""
-    userconfig.remove(host, cluster, member.server_url(flags))
+    userconfig.remove(host, cluster, member.server_url(flags), member.local_server_url(flags))
     return Journal(name, effect, host.warnings)
 
 

@@ -11,12 +11,15 @@ from typing import Final
 import steersman_servers
 from installer.flags import Flag, Flags
 from installer.host import FILES, InstallError, Layout
+from node.checks.servers import Server
+from steersman_common.relocation import Location
 
 MEMBER, AGENT, PODS = "steersman-control", "steersman-node", "steersman-pods"
 PODS_CGROUP: Final = "steersman.slice/steersman-pods.service"
 RESTRICTIONS: Final = steersman_servers.HOME / "control" / "member" / "restrictions.conf"  # labs apply them too
 HIDDEN_FROM_MEMBER: Final = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - by those restrictions
 FIRST_START_VARIABLE: Final = "STEERSMAN_MEMBERS"  # --initial-cluster or --join, from the file `first-start`
+ADDRESS_FLAGS: Final = ("--address", "--advertise-grpc", "--server", "-listen")  # suffixes
 
 _PLAIN = re.compile(r"[\w@%$+=:,./{}-]+", re.ASCII)
 
@@ -98,9 +101,21 @@ def command_of(text: str) -> tuple[Path, Flags] | None:
 
 
 def installed_flags(layout: Layout, unit: str) -> Flags | None:
-    """The flags of an installed server; None if the host has no such unit."""
-    command = _installed(layout, unit)
-    return command[1] if command else None
+    """The flags of an installed server, with the host's current address; None if the host has no such unit."""
+    if (command := _installed(layout, unit)) is None:
+        return None
+    program, flags = command
+    return relocated(flags, Server(program.name, tuple(flags.words)).location())
+
+
+def relocated(flags: Flags, location: Location) -> Flags:
+    """Replace the host's former address in the flags, as the server does when it starts."""
+    return Flags(
+        tuple(
+            Flag(name, location.relocated(value) if value and name.endswith(ADDRESS_FLAGS) else value)
+            for name, value in flags
+        )
+    )
 
 
 def _installed(layout: Layout, unit: str) -> tuple[Path, Flags] | None:

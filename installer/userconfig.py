@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from control.ca.files import PkiFolder
 from control.identity import MASTERS
+from installer import member
+from installer.flags import Flags
 from installer.host import Host
+from steersman import _interfaces, kubeconfig
 from steersman import config as configuration
-from steersman import kubeconfig
 from steersman._files import write_atomically
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
+from steersman.v1.cluster_pb2 import MembersResponse
 from steersman_cli.machine import invoker, userfiles
 
 ADMIN: Final = "admin"
@@ -30,13 +32,16 @@ def _is_ours(config_file: Path, cluster: str) -> bool:
     return Path(entry.get("ca", "")).parent == _credentials(config_file, cluster)
 
 
-def add(host: Host, cluster: str, members: Sequence[str], server: str) -> list[Path]:
+def add(host: Host, cluster: str, flags: Flags, membership: MembersResponse) -> list[Path]:
     """Add the cluster to the users' configurations with a new certificate; return the files. Problems are warnings."""
     user, authority = invoker.current(), PkiFolder(host.layout.pki).authority(SystemClock())
     pair = authority.issue_user(ADMIN, [MASTERS])
     contents = {"ca.crt": authority.certificate_pem, f"{ADMIN}.crt": pair.certificate, f"{ADMIN}.key": pair.key}
     written: list[Path] = []
-    address = members[0].rpartition(":")[0]
+    others = (other.grpc_address for other in membership.members if other.name != flags.get("--name"))
+    members, server = (member.grpc_address(flags), *filter(None, others)), member.server_url(flags)
+    address = member.address_of(flags)
+    local = _interfaces.find(address, _interfaces.read())
     if user.select("https_proxy", "HTTPS_PROXY") and address not in ",".join(
         user.select("no_proxy", "NO_PROXY").values()
     ):
@@ -57,21 +62,21 @@ def add(host: Host, cluster: str, members: Sequence[str], server: str) -> list[P
                     write_atomically(directory / name, content, 0o600)
                 ca, certificate, key = (directory / name for name in contents)
                 namespace = (existing or {}).get("namespace") or "default"
-                config = ClusterConfig(cluster, tuple(members), ca, certificate, key, namespace, server)
+                config = ClusterConfig(cluster, members, ca, certificate, key, namespace, server, local_address=local)
                 configuration.save(config, path, make_current=not existing)
             written.append(path)
-        written.append(_add_to_kubectl(host, config, user))
+        written.append(_add_to_kubectl(host, config, member.local_server_url(flags), user))
     except ConfigError as error:
         host.warn(f"the cluster was not added to your configuration: {error}. Fix that, and repeat this command")
     return written
 
 
-def _add_to_kubectl(host: Host, config: ClusterConfig, user: invoker.Invoker) -> Path:
+def _add_to_kubectl(host: Host, config: ClusterConfig, server: str, user: invoker.Invoker) -> Path:
     """Add the cluster to the user's kubeconfig. Keep the current context, which may be a production cluster."""
-    path, added = userfiles.kubectl_file(user), kubeconfig.document(config)
+    path, added = userfiles.kubectl_file(user), kubeconfig.document(config, server)
     with userfiles.opened(path, user):
         present = kubeconfig.read(path)
-        if not _is_same_cluster(present, added, config.name):
+        if not _is_same_cluster(present, added, config):
             raise ConfigError(f"{path} already has another cluster named {config.name!r}")
         merged = kubeconfig.merged(present, added)
         if present.get("current-context") not in (None, "", config.name):
@@ -86,16 +91,17 @@ def _endpoint(document: kubeconfig.Document, cluster: str) -> kubeconfig.Documen
     return next((entry.get("cluster") or {} for entry in entries), {})
 
 
-def _is_same_cluster(present: kubeconfig.Document, added: kubeconfig.Document, cluster: str) -> bool:
+def _is_same_cluster(present: kubeconfig.Document, added: kubeconfig.Document, config: ClusterConfig) -> bool:
     """Return whether the existing kubeconfig entry, if any, has the same server or the same CA.
 
     One match is enough, because reinstalling a cluster changes its CA, and reconfiguring it can change its address.
     """
-    before, after = _endpoint(present, cluster), _endpoint(added, cluster)
-    return not before or any(before.get(key) == after[key] for key in ("server", "certificate-authority-data"))
+    before, after = _endpoint(present, config.name), _endpoint(added, config.name)
+    ca = "certificate-authority-data"
+    return not before or before.get("server") in (after["server"], config.server) or before.get(ca) == after[ca]
 
 
-def remove(host: Host, cluster: str, server: str) -> None:
+def remove(host: Host, cluster: str, *servers: str) -> None:
     """Remove the cluster and its credentials from the users' configurations. A ConfigError becomes a warning."""
     user = invoker.current()
     try:
@@ -108,7 +114,7 @@ def remove(host: Host, cluster: str, server: str) -> None:
         path = userfiles.kubectl_file(user)
         with userfiles.opened(path, user):
             present = kubeconfig.read(path)
-            if _endpoint(present, cluster).get("server") == server:
+            if _endpoint(present, cluster).get("server") in servers:
                 kubeconfig.write(path.resolve(), kubeconfig.without(present, cluster))
     except ConfigError as error:
         host.warn(f"the cluster was not removed from your configuration: {error}")

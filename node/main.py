@@ -49,6 +49,7 @@ from node.volumes.csi import manager as csi
 from steersman.clock import SystemClock, SystemEntropy
 from steersman_common import logs, memory
 from steersman_common.ipfamilies import IPV4, IPV6, canonical, family_of
+from steersman_common.relocation import Location
 
 log = logging.getLogger("node")
 
@@ -261,6 +262,9 @@ def run(
             raise click.UsageError(f"--address {address}: {obstacle}")
         if options["kubelet_listen"] and options["kubelet_listen"][0] == IPV4.unspecified:
             options["kubelet_listen"] = IPV6.unspecified, options["kubelet_listen"][1]
+    location = Location(data_dir, address)
+    for listen in filter(options.get, ("kubelet_listen", "metrics_listen")):
+        options[listen] = location.relocated(options[listen][0]), options[listen][1]
     listeners = Listeners(options)
     pulls, providers = pulloptions.read(**options)
     interval_s = parse_interval(metrics_interval)
@@ -272,7 +276,7 @@ def run(
         raise click.BadParameter(str(error), param_hint="--allowed-unsafe-sysctls") from None
     config = AgentConfig(
         name,
-        address,
+        location.address,
         data_dir,
         resolv_conf,
         cgroup_parent,
@@ -307,7 +311,7 @@ def run(
         from steersman_common.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
-            runner.run(
+            exit_code = runner.run(
                 _run(
                     config,
                     members,
@@ -316,9 +320,11 @@ def run(
                     containerd,
                     listeners,
                     pulls,
+                    location=location,
                     manage_firewall=manage_firewall,
                 )
             )
+        sys.exit(exit_code)
     except JoinError as error:
         log.error("%s", error)  # noqa: TRY400 - the message says it all
         sys.exit(1)
@@ -346,8 +352,9 @@ async def _run(
     listeners: Listeners,
     pulls: PullSettings,
     *,
+    location: Location,
     manage_firewall: bool,
-) -> None:
+) -> int:
     clock, entropy = SystemClock(), SystemEntropy()
     name, address, data_dir = config.name, config.address, config.data_dir
     runtime = ContainerdRuntime(
@@ -361,6 +368,8 @@ async def _run(
         entropy=entropy,
     )
     enrolment = Enrolment(IdentityFile(data_dir), clock, entropy)
+    stored = IdentityFile(data_dir).load()
+    members = [*members, *location.alternatives([*(stored.members if stored else ()), *members])]
     identity = await enrolment.enrol(name, members, token, ca_hash)
 
     def make_network(facts: NetworkRecord) -> PodNetwork:
@@ -408,6 +417,8 @@ async def _run(
     monitor = HostMonitor(data_dir, lambda: parts.data_plane.network.facts, parts.events, clock)
     checks = asyncio.ensure_future(keep_running("host checks", monitor.run))
     trimming = asyncio.ensure_future(memory.trim_after_bursts())
+    moved = asyncio.ensure_future(location.wait_for_change(lambda: parts.control.connected or parts.control.revoked))
+    moved.add_done_callback(lambda _: work.cancel())
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, work.cancel)
     try:
@@ -418,6 +429,7 @@ async def _run(
         checks.cancel()
         trimming.cancel()
         serving.cancel()
+    return moved.result() if moved.done() else 0
 
 
 if __name__ == "__main__":

@@ -33,8 +33,9 @@ from control.controllers.nodes import nodelifecycle
 from control.controllers.workloads import podautoscaler
 from control.identity import Caller
 from control.ingress.controller import run_ingress_controller
-from control.member import apiaddress, bootstrap
+from control.member import apiaddress, bootstrap, relocation
 from control.member.supervision import Part, supervise
+from control.raft.node import RaftNode
 from control.scheduler.offers import Offers
 from control.sessions.service import SessionService
 from control.store.backend import Backend
@@ -112,6 +113,8 @@ class LeaderTasks:
             "admission policies": lambda: check_policies(self.context, self.client),
             "custom resource definitions": DefinitionController(self.context, self.handlers, self.caller).run,
         }
+        if isinstance(self.store.raft, RaftNode):
+            parts["member addresses"] = partial(relocation.record_moves, self.store.raft)
         tasks = [asyncio.create_task(supervise(name, part), name=name) for name, part in parts.items()]
         try:
             await asyncio.gather(*tasks)

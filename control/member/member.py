@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from ipaddress import ip_network
 from typing import Any, Final
@@ -88,7 +89,7 @@ from control.member.clusterview import ClusterView
 from control.member.health import checks
 from control.member.leader import LeaderTasks
 from control.member.storage import backend
-from control.member.supervision import supervise
+from control.member.supervision import RESTART_PAUSE_S, supervise
 from control.raft.metrics import ClusterMetrics
 from control.registry import REGISTRY
 from control.registry.custom.kinds import Converter
@@ -114,6 +115,7 @@ from steersman.v1 import objects_pb2 as pb
 from steersman.v1.streams_pb2 import DialStart, StreamFrame
 from steersman.version import KUBERNETES_VERSION, VERSION
 from steersman_common import memory
+from steersman_common.ipfamilies import host_of
 
 log = logging.getLogger("control.member")
 
@@ -138,7 +140,13 @@ class Member:
         self._pki = PkiFolder(config.pki_dir)
         service_ip = str(ip_network(config.service_cidr)[1])
         self._certificate = ServingCertificate(
-            self._pki, config.name, credentials_clock, self.registry, service_ip, config.api_address
+            self._pki,
+            config.name,
+            credentials_clock,
+            self.registry,
+            service_ip,
+            config.api_address,
+            host_of(config.advertised_grpc),
         )
         self._authority = self._pki.authority(credentials_clock)
         self._tasks: list[asyncio.Task[Any]] = []
@@ -425,11 +433,15 @@ class Member:
             name=self.config.name, grpc_address=addresses.grpc, rest_address=addresses.rest
         )
         while True:
+            changed = self.members.changed
             if self.members.announced.get(self.config.name) != addresses:
                 await self._link.call(
                     "Cluster", "Announce", request, self.caller, self._cluster.announce, ANNOUNCE_EVERY_S
                 )
-            await asyncio.sleep(ANNOUNCE_EVERY_S)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(ANNOUNCE_EVERY_S):
+                    await changed.wait()
+            await asyncio.sleep(RESTART_PAUSE_S)
 
     def _addresses(self) -> MemberAddresses:
         return MemberAddresses(self.config.advertised_grpc, self.config.advertised_rest)

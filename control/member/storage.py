@@ -61,6 +61,7 @@ def _raft_config(config: MemberConfig, pki: PkiFolder) -> RaftConfig:
         data_dir=config.data_dir,
         listen=config.raft_listen,
         members=members,
+        peer_hints=config.peer_hints,
         cluster_id=config.cluster_id,
         tls=TlsFiles(pki.ca_certificate, pki.certificate, pki.key),
         snapshot_bytes=config.log_bytes,

@@ -97,6 +97,10 @@ class NotLeaderError(RaftError):
         self.uncertain = uncertain  # whether the proposal may still be committed
 
 
+class RaftListenError(OSError):
+    """The Raft port cannot be opened."""
+
+
 class BusyError(RaftError):
     """Too many bytes wait to be committed: try again later. The proposal was not accepted."""
 
@@ -139,6 +143,7 @@ class RaftConfig:
     # The initial members, as name -> host:port. Ignored if data_dir already has a log. If this is empty, the member
     # waits to be added to a cluster.
     members: dict[str, str]
+    peer_hints: tuple[str, ...] = ()  # IP addresses at which to look for members that do not respond
     tls: TlsFiles | None = None  # None only with a custom transport, in tests
     cluster_id: str = ""  # empty: derived from the first membership
 

@@ -55,6 +55,12 @@ def remove(current: Membership, name: str) -> Membership:
     )
 
 
+def move(current: Membership, addresses: dict[str, str]) -> Membership:
+    """Change the addresses of members. The voters stay the same, so any number of members can move at once."""
+    updated = {name: addresses.get(name, address) for name, address in current.addresses.items()}
+    return msgspec.structs.replace(current, addresses=updated)
+
+
 class MembershipHistory:
     """The memberships since the last snapshot, so that truncating the log can restore an earlier membership."""
 

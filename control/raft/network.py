@@ -3,6 +3,10 @@
 Each member sends batches over its own connection to each peer (`peer`). Responses arrive on the connections that the
 peers opened (`servicer`). Snapshots use separate gRPC calls, so that they do not delay heartbeats, and an interrupted
 transfer resumes. A client verifies the server's certificate against the member's name.
+
+A member that does not respond is also looked for at the IP address that it last reported, at the one where another
+member has found it, and at the administrator's hints. A wrong guess fails the TLS handshake. A connected peer is never
+given up for another address. The leader writes the new addresses to the membership.
 """
 
 from __future__ import annotations
@@ -19,7 +23,7 @@ from control.raft import transport_pb2_grpc as rpc
 from control.raft import wire
 from control.raft.channels import SERVER_OPTIONS, open_channel, reason_of, server_credentials
 from control.raft.files import File
-from control.raft.interface import RaftConfig
+from control.raft.interface import RaftConfig, RaftListenError
 from control.raft.messages import Append, InstallSnapshot, Message
 from control.raft.metrics import RaftMetrics
 from control.raft.peer import Peer
@@ -27,12 +31,19 @@ from control.raft.servicer import Servicer
 from control.raft.stream import Listener
 from control.raft.transport import Receiver
 from steersman.clock import Entropy
+from steersman_common.ipfamilies import canonical, family_of, host_of, host_port
 from steersman_common.logs import fields
 
 logger = logging.getLogger(__name__)
 
 SNAPSHOT_TIMEOUT_S = 60.0  # for one chunk, and for the check at the end
 SNAPSHOT_CHUNK_BYTES = 512 << 10
+
+
+def _at_host(address: str, host: str) -> str:
+    """Replace the IP address in HOST:PORT. A host name is kept, because DNS follows the host."""
+    is_usable = canonical(host_of(address)) and canonical(host) not in ("", family_of(host).unspecified)
+    return host_port(host, address.rpartition(":")[2]) if is_usable else address
 
 
 class NetworkTransport:
@@ -50,7 +61,9 @@ class NetworkTransport:
         self.receiver: Receiver
         self._problems: dict[str, str] = {}
         self._peers: dict[str, Peer] = {}
-        self._members: set[str] = set()
+        self._members: dict[str, str] = {}
+        self._reported: dict[str, str] = {}  # each member's address, according to that member
+        self._relayed: dict[str, str] = {}  # each member's new address, according to another member
         self._foreign: set[str] = set()
         self._listener: Listener | None = None
         self._server: grpc.aio.Server | None = None
@@ -70,7 +83,7 @@ class NetworkTransport:
             self._server.add_secure_port(f"unix-abstract:{socket}", server_credentials(self.tls))
         except (OSError, RuntimeError) as error:
             await self._listener.stop()
-            raise OSError(f"cannot listen for Raft connections on {self.config.listen}: {error}") from error
+            raise RaftListenError(f"cannot listen for Raft connections on {self.config.listen}: {error}") from error
         await self._server.start()
 
     async def stop(self) -> None:
@@ -95,11 +108,32 @@ class NetworkTransport:
         task.add_done_callback(self._tasks.discard)
 
     def set_members(self, addresses: Mapping[str, str]) -> None:
-        self._members = set(addresses)
+        before, self._members = self._members, dict(addresses)
         for name in [name for name in self._peers if addresses and name not in addresses]:
             self._discard(name)
         for name, address in addresses.items():
-            self._connect(name, address)
+            if address != before.get(name) or name not in self._peers:
+                self._connect(name, address)
+
+    def candidates(self, peer: Peer) -> list[str]:
+        listed = self._members.get(peer.name, peer.address)
+        heard = (host_of(source.get(peer.name, "")) for source in (self._reported, self._relayed))
+        return [*(_at_host(listed, host) for host in (*heard, *self.config.peer_hints)), listed]
+
+    def moved(self) -> dict[str, str]:
+        found = {name: peer.address for name, peer in self._peers.items() if peer.connected}
+        if listed := self._members.get(own := self.config.name):
+            # Behind NAT, a member does not know its address. So a peer must confirm it, if there is one.
+            address = _at_host(listed, host_of(self.address))
+            if len(self._members) == 1 or self._relayed.get(own) == address:
+                found[own] = address
+        return {name: address for name, address in found.items() if self._members.get(name, address) != address}
+
+    def on_connected(self, peer: Peer) -> None:
+        """Tell all peers if this peer was found at a new address."""
+        if peer.name in self.moved():
+            for other in self._peers.values():
+                other.poke()
 
     def dismiss(self, peer: Peer) -> None:
         """Remove a disconnected guest (see `Peer`). Its next message creates a new connection."""
@@ -119,15 +153,19 @@ class NetworkTransport:
     def problem(self, name: str) -> str:
         return self._problems.get(name, "")
 
-    def _heard(self, name: str, address: str, problem: str) -> None:
+    def _heard(self, batch: pb.Batch) -> None:
         """Record a batch from a member. If the local log does not list the sender, connect to it as a guest.
 
         The sender may be a leader or candidate that was added after the end of the local log. Without responding, this
         member would never receive the entries that add it (dissertation §4.2).
         """
+        name, address = batch.sender, batch.sender_address
+        self._reported[name] = address
+        if batch.moved:
+            self._relayed.update(batch.moved)
         if name not in self._members and address:
             self._connect(name, address, guest=True)
-        self._problems[name] = problem
+        self._problems[name] = batch.problem
         peer = self._peers.get(name)
         if peer is not None:
             peer.reconnect_now()

@@ -314,6 +314,12 @@ class RaftNode:
         """Remove a member; a leader that removes itself steps down when that is committed."""
         await self._change_membership(lambda current: changes.remove(current, name))
 
+    async def record_moves(self) -> None:
+        """Store the new addresses at which members were found. Raises MembershipError, NotLeaderError."""
+        if moved := self._transport.moved():
+            await self._change_membership(lambda current: changes.move(current, moved))
+            logger.info("members have new addresses: %s", ", ".join(map("=".join, moved.items())))
+
     async def _change_membership(self, change: Callable[[Membership], Membership]) -> None:
         core = self._leading_core()
         future = self._proposals.track(core.change_membership(change), core.term, self._loop)

@@ -55,6 +55,16 @@ class Network(Protocol):
         """Encode a message as protobuf."""
         ...
 
+    def candidates(self, peer: Peer) -> list[str]:
+        """The addresses at which a peer may be, the most likely first."""
+        ...
+
+    def moved(self) -> dict[str, str]:
+        """The members that are connected at another address than the membership has."""
+        ...
+
+    def on_connected(self, peer: Peer) -> None: ...
+
     def dismiss(self, peer: Peer) -> None:
         """Remove a disconnected guest (see `Peer`)."""
         ...
@@ -75,7 +85,7 @@ class Peer:
         self._wake = asyncio.Event()
         self._retry = asyncio.Event()
         self._poked = True  # send an initial batch with this member's name and problem
-        self._last_error = ""
+        self._errors: dict[str, str] = {}  # by address, the least recently tried first
         # The last response. A duplicate of it is delayed, to share a batch with another message.
         self._response: AppendResponse | None = None
         self._task = asyncio.get_running_loop().create_task(self._run())
@@ -126,11 +136,11 @@ class Peer:
                 await self._session()
             except (Exception, asyncio.CancelledError) as error:
                 reason = reason_of(error)
-                if self.connected or reason != self._last_error:
+                if self.connected or reason != self._errors.pop(self.address, ""):
                     logger.info(
                         "cannot connect to a peer %s", fields(member=self.name, address=self.address, error=reason)
                     )
-                self._last_error = reason
+                self._errors[self.address] = reason
             if self.guest:
                 self._transport.dismiss(self)
                 return
@@ -150,6 +160,8 @@ class Peer:
                 pass
             pause = min(2 * pause, RECONNECT_MAX_S)
             self._waiting = False
+            order = {address: index for index, address in enumerate(self._errors)}
+            self.address = min(self._transport.candidates(self), key=lambda address: order.get(address, -1))
 
     async def _session(self) -> None:
         """Connect to the peer, and send queued messages until the connection ends."""
@@ -167,7 +179,8 @@ class Peer:
                 if not self.connected:
                     logger.info("connected %s", fields(member=self.name, address=self.address, by=link.protocol))
                     self.connected = True
-                    self._last_error = ""
+                    self._errors.clear()
+                    self._transport.on_connected(self)
             await link.ended
 
     def _next_batch(self) -> pb.Batch:
@@ -177,13 +190,14 @@ class Peer:
             total += _bytes(message)
             messages.append(self._transport.encoded(message))
         self._queued_bytes -= total
-        self._poked = False
+        poked, self._poked = self._poked, False
         return pb.Batch(
             sender=self._transport.config.name,
             sender_address=self._transport.address,
             cluster_id=self._transport.receiver.cluster_id,
             problem=self._transport.own_problem,
             messages=messages,
+            moved=self._transport.moved() if poked else None,
         )
 
 

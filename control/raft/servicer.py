@@ -34,13 +34,13 @@ class _RefusedError(Exception):
 
 
 class Servicer(rpc.RaftTransportServicer):
-    """The Raft server of member `name`. `heard` is called with each batch's sender, address and reported problem.
+    """The Raft server of member `name`. `heard` is called with each batch that is accepted.
 
     `foreign` is called with a sender that belongs to another cluster.
     """
 
     def __init__(
-        self, name: str, receiver: Receiver, heard: Callable[[str, str, str], None], foreign: Callable[[str], None]
+        self, name: str, receiver: Receiver, heard: Callable[[pb.Batch], None], foreign: Callable[[str], None]
     ) -> None:
         self._foreign = foreign
         self._name = name
@@ -76,7 +76,7 @@ class Servicer(rpc.RaftTransportServicer):
         self._admit(names, sender, batch.cluster_id)
         if refusal := self._receiver.stranger(sender):
             raise _RefusedError(grpc.StatusCode.FAILED_PRECONDITION, refusal)
-        self._heard(sender, batch.sender_address, batch.problem)
+        self._heard(batch)
         messages = []
         for message in batch.messages:
             try:

@@ -69,6 +69,10 @@ class Transport(Protocol):
         """Connect to exactly these members: name -> host:port."""
         ...
 
+    def moved(self) -> dict[str, str]:
+        """The members that were found at another address than `set_members` gave."""
+        ...
+
     def announce(self, problem: str) -> None:
         """Report this member's problem to its peers. An empty string clears it."""
         ...

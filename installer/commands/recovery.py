@@ -1,4 +1,4 @@
-"""`steer cluster restore` and `steer cluster recover --apply`.
+"""`steer cluster reconnect`, `steer cluster restore` and `steer cluster recover --apply`.
 
 The installer is imported only when a command runs, because `steer cluster --help` loads this module on any system.
 """
@@ -15,10 +15,12 @@ from typing import Any
 import click
 
 from installer.commands import cluster as cli
-from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options
+from installer.options import CLUSTER_OPTIONS, HOST_OPTIONS, host_options, timeout_option
 from steersman_cli.backup.catalog import LATEST
 from steersman_cli.commands.admin.backup import open_repository, repository_options
+from steersman_cli.framework.output import format_option
 from steersman_cli.framework.progress import on_interrupt
+from steersman_common.ipfamilies import canonical
 
 
 @contextmanager
@@ -58,6 +60,34 @@ def recover(*, yes: bool, timeout_s: float, output: str) -> None:
             "  If it is gone, run `steer delete node NAME`. `steer token create --control` lets a new host join.",
         ]
     cli.print_result(host, result, output, "\n".join(lines))
+
+
+@click.command()
+@click.argument("control_hosts", metavar="[CONTROL_ADDRESS]...", nargs=-1)
+@click.option("--address", default="", help="New IP address of this host, if it was not chosen automatically.")
+@timeout_option
+@format_option
+@on_interrupt(cli.REPEAT)
+def reconnect(control_hosts: tuple[str, ...], address: str, timeout: float, output: str) -> None:
+    """Reconnect this machine to its cluster after IP addresses have changed.
+
+    Hosts follow new addresses automatically while at least one control host keeps its address. Otherwise, run this
+    with the current addresses of all control hosts: first on one of them, and then on every other node. It also
+    updates your configuration of steer and kubectl on a control host. Containers keep running, and no data is changed.
+    It needs root, but no token.
+
+    \b
+    Examples:
+      sudo steer cluster reconnect 10.0.0.61
+      sudo steer cluster reconnect --address 10.0.0.62
+    """
+    if invalid := [text for text in control_hosts if not canonical(text)]:
+        raise click.UsageError(f"{invalid[0]!r} is not an IP address: give each control host's address without a port")
+    with cli.this_host() as host, _recovery_errors():
+        from installer import reconnect as steps
+
+        result = steps.reconnect(host, list(map(canonical, control_hosts)), address, timeout)
+    cli.print_result(host, result, output, f"{result['name']} is connected to its cluster, at {result['address']}.")
 
 
 @click.command()

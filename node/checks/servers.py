@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import socket
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -27,10 +30,11 @@ from node.checks import (
     system,
 )
 from node.checks.system import read_text
-from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
+from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile, split_address
 from node.pods.checkpoint import NetworkRecord
 from steersman import _validity
 from steersman.clock import Clock
+from steersman_common import relocation
 from steersman_common.checks import certificates
 from steersman_common.checks.findings import Finding, error, ok, skipped
 
@@ -43,6 +47,7 @@ LISTENERS: Final = {  # flag -> its default
     NODE: listenoptions.DEFAULTS,
     CONTROL: {"--grpc-listen": "0.0.0.0:7443", "--raft-listen": "", "--rest-listen": "0.0.0.0:6443", JOIN_FLAG: ""},
 }
+CONNECT_TIMEOUT_S: Final = 2.0
 SPARE_MEMORY: Final = 256 << 20
 
 
@@ -58,7 +63,15 @@ class Server:
 
     @property
     def data_directory(self) -> Path:
-        return Path(self.flag("--data-dir", DATA_DIRECTORY))
+        return self.path("--data-dir", DATA_DIRECTORY)
+
+    def path(self, flag: str, default: str = "") -> Path:
+        """A flag's path. A relative path starts at the server's working directory."""
+        return Path(f"/proc/{self.pid}/cwd" if self.pid else "/") / self.flag(flag, default)
+
+    def location(self) -> relocation.Location:
+        member_host = relocation.member_host(self.flag("--raft-listen", ""), self.flag("--advertise-grpc", ""))
+        return relocation.Location(self.data_directory, self.flag("--address", member_host))
 
     @property
     def ports(self) -> list[ports.Port]:
@@ -129,6 +142,7 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
         ]
     findings += limits.judge_memory(limits.read_memory(), machine, SPARE_MEMORY)
     for server in servers:
+        findings += _check_location(server)
         sockets = ports.read({port.number for port in server.ports})
         findings += [judge_running(server), *ports.judge(sockets, server.ports, server.program, server.pid)]
         if server.program == NODE:
@@ -146,6 +160,32 @@ def judge_running(server: Server) -> Finding:
     return error(
         "services", f"{server.program} is not running", f"sudo systemctl start {unit}; sudo journalctl -n 20 -u {unit}"
     )
+
+
+def _check_location(server: Server) -> list[Finding]:
+    """Check that the host has the server's address, and that an agent's members are where it looks for them."""
+    name = "host address"
+    if os.geteuid() != 0:
+        return [skipped(name, f"reading the current address of {server.program} needs root")]
+    location = server.location()
+    if location.is_missing:
+        message = f"{server.program} uses {location.address}, but this host does not have that address"
+        return [error(name, message, relocation.CHOOSE_ADDRESS)]
+    moved = f", which replaced {location.configured}" if location.address != location.configured else ""
+    findings = [ok(name, f"{server.program} uses {location.address}{moved}")]
+    if server.program == NODE and (identity := IdentityFile(server.data_directory).load()):
+        members = list(dict.fromkeys((*identity.members, server.flag("--server", ""))))
+        members += location.alternatives(members)
+        if not any(map(_accepts, members)):
+            fix = f"start the control hosts; {relocation.FIND_MEMBERS}"
+            findings.append(error("control plane", f"no member responds at {', '.join(members)}", fix))
+    return findings
+
+
+def _accepts(address: str) -> bool:
+    with suppress(OSError, ValueError), socket.create_connection(split_address(address), CONNECT_TIMEOUT_S):
+        return True
+    return False
 
 
 def _check_network(agent: Server, machine: system.System) -> list[Finding]:

@@ -19,13 +19,15 @@ from __future__ import annotations
 
 import logging
 import os
-from dataclasses import dataclass
+import socket
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import yaml
 
-from steersman import _contexts, goyaml
+from steersman import _contexts, _interfaces, goyaml
 from steersman._files import write_atomically
 from steersman._tokens import LoginError, TokenFile
 from steersman.texts import read_text
@@ -52,6 +54,7 @@ class ClusterConfig:
     server: str = ""  # URL of the REST interface, for Kubernetes' tools; empty: the first member's host, port 6443
     login: _contexts.Login | None = None  # a kubeconfig's token and other settings
     image_namespace: str = ""  # use this namespace's images even with the permission for cluster-wide images
+    local_address: _interfaces.HostAddress | None = None  # on a control host: its address, which `load` follows
 
 
 def default_path() -> Path:
@@ -113,7 +116,7 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     if missing:
         raise ConfigError(f"{path}: clusters.{name} is missing {', '.join(missing)}")
     base = path.parent
-    return ClusterConfig(
+    config = ClusterConfig(
         name=name,
         members=tuple(entry["members"]),
         ca=base / entry["ca"],
@@ -122,6 +125,18 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
         namespace=entry.get("namespace") or "default",
         server=entry.get("server") or "",
     )
+    try:  # by host name, because the file may be a copy from another machine
+        hosts = msgspec.convert(entry.get("hosts", {}), dict[str, _interfaces.HostAddress])
+        return _relocated(config, hosts[socket.gethostname()]) if socket.gethostname() in hosts else config
+    except (msgspec.ValidationError, ValueError) as error:
+        raise ConfigError(f"{path}: clusters.{name}.hosts is invalid ({error}): remove it") from None
+
+
+def _relocated(config: ClusterConfig, last: _interfaces.HostAddress) -> ClusterConfig:
+    """Use this control host's current address, as its member does."""
+    current = _interfaces.successor(last, _interfaces.read()) or last
+    server, *members = (_interfaces.with_host(old, last.ip, current.ip) for old in (config.server, *config.members))
+    return replace(config, members=tuple(members), server=server, local_address=current)
 
 
 def discover(cluster: str = "") -> ClusterConfig:
@@ -224,6 +239,7 @@ def save(cluster: ClusterConfig, path: Path | None = None, *, make_current: bool
         "key": str(cluster.key),
         "namespace": cluster.namespace,
         **({"server": cluster.server} if cluster.server else {}),
+        **({"hosts": {socket.gethostname(): msgspec.to_builtins(local)}} if (local := cluster.local_address) else {}),
     }
     if make_current:
         document["current"] = cluster.name

@@ -315,6 +315,12 @@ steer cluster promote --timeout: {takes: duration, default: 10m}
 steer cluster promote --wait: {takes: nothing, default: true}
 steer cluster promote -o: {takes: choice, choices: [text, json], default: text}
 steer cluster promote <1>: {takes: text, required: true}
+steer cluster reconnect: {does: command}
+steer cluster reconnect --address: {takes: text}
+steer cluster reconnect --output: {takes: choice, choices: [text, json], default: text}
+steer cluster reconnect --timeout: {takes: duration, default: 5m}
+steer cluster reconnect -o: {takes: choice, choices: [text, json], default: text}
+steer cluster reconnect <1>: {takes: text, values: -1}
 steer cluster recover: {does: command}
 steer cluster recover --apply: {takes: nothing}
 steer cluster recover --output: {takes: choice, choices: [text, json], default: text}

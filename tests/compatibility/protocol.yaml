@@ -26,8 +26,11 @@ control.raft.AppendResponse.hint_index: 3 uint64
 control.raft.AppendResponse.hint_term: 4 uint64
 control.raft.AppendResponse.index: 1 uint64
 control.raft.AppendResponse.rejected: 2 bool
+control.raft.Batch.MovedEntry.key: 1 string
+control.raft.Batch.MovedEntry.value: 2 string
 control.raft.Batch.cluster_id: 3 string
 control.raft.Batch.messages: 5 repeated control.raft.Message
+control.raft.Batch.moved: 6 repeated control.raft.Batch.MovedEntry
 control.raft.Batch.problem: 4 string
 control.raft.Batch.sender: 1 string
 control.raft.Batch.sender_address: 2 string

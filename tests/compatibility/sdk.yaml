@@ -327,7 +327,7 @@ steersman.compose.storage.object_name: (text)
 steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.storage.replicas: steersman_cli.compose.scheduling.replicas
 steersman.config: module
-steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''', login=None, image_namespace='''')'
+steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''', login=None, image_namespace='''', local_address=None)'
 steersman.config.ConfigError: callable
 steersman.config.LoginError: steersman._tokens.LoginError
 steersman.config.TokenFile: steersman._tokens.TokenFile

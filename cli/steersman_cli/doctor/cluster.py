@@ -31,6 +31,7 @@ from steersman_common.checks import certificates, health
 from steersman_common.checks.certificates import Certificate
 from steersman_common.checks.findings import Finding, Status, error, ok, skipped, warning
 from steersman_common.images.proxies import proxy_for
+from steersman_common.relocation import FIND_MEMBERS
 
 STATUS_TIMEOUT_S: Final = 3.0  # longer than a leader election
 LIST_TIMEOUT_S: Final = 15.0  # long enough to list thousands of nodes
@@ -92,7 +93,10 @@ async def check(
         findings += _judge_rest(rest, config_file, environment)
         if status is not None and not status.leader:
             message = f"{status.answering_member} has no leader: a majority of the members is down or unreachable"
-            fix = "start the other members, which `steer cluster status` lists; if they are lost, see `steer cluster recover`"
+            fix = (
+                f"start the other members, which `steer cluster status` lists; {FIND_MEMBERS} on one of them; "
+                "if they are lost, see `steer cluster recover`"
+            )
             return [*findings, error("members", message, fix)]
         answers = await asyncio.gather(
             _attempt("members", _members(client)),

@@ -9,6 +9,7 @@ from steersman.types import Node
 from steersman.v1 import cluster_pb2
 from steersman_common import podencryption
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, error, ok, warning
+from steersman_common.relocation import FIND_MEMBERS
 from steersman_common.shell import shell_command
 
 # Conditions that are bad when True: MemoryPressure, PodNetworkProblem, NetworkUnavailable and their like.
@@ -78,7 +79,9 @@ def _problems(node: Node) -> Iterator[tuple[str, str]]:
     """Yield a node's problems as (description, fix). The fix is empty if the node's condition suggests none."""
     ready = node.condition("Ready")
     if not node.ready:
-        yield f"NotReady ({ready.message if ready else 'the agent has not reported yet'})", ""
+        is_silent = ready is not None and ready.status == "Unknown"
+        fix = f"run `sudo steer doctor` on the node; {FIND_MEMBERS} there" if is_silent else ""
+        yield f"NotReady ({ready.message if ready else 'the agent has not reported yet'})", fix
     if ready is not None and ready.status != "Unknown":  # the other conditions of a silent node are out of date
         for condition in node.status.conditions:
             if condition.status == "True" and condition.type == "PodNetworkProblem":

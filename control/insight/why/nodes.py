@@ -16,6 +16,7 @@ from steersman.types import Node, Pod
 from steersman.types.policy import PodDisruptionBudget
 from steersman.types.storage import PersistentVolume
 from steersman_common.localvolumes import node_of
+from steersman_common.relocation import FIND_MEMBERS
 from steersman_common.shell import shell_command
 
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
@@ -35,7 +36,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
             cause="its agent has stopped sending heartbeats" if no_heartbeat else message,
             remedy=(
                 "check that the host is up, that steer-node is running (systemctl status steer-node), and that it "
-                "can reach the control plane"
+                f"can reach the control plane; {FIND_MEMBERS} there"
             )
             if no_heartbeat
             else "check the agent's log on the host",

@@ -229,7 +229,7 @@ class Machine:
             "member.connect": lambda _, addresses: self._client(addresses),
             "member.readiness_problem": lambda *_: "" if self.read().is_ready(MEMBER) else "the member is down",
             "agent.connect": lambda identity: self._client(identity.members),
-            "agent._health_problem": lambda _: "" if self.read().is_ready(AGENT) else "the agent is down",
+            "agent.health_problem": lambda _: "" if self.read().is_ready(AGENT) else "the agent is down",
             "services.POLL_S": 0,
             "services.SystemClock": lambda: SimpleNamespace(monotonic=iter(range(0, 10**6, 50)).__next__),
         }.items():

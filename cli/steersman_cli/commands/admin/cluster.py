@@ -34,7 +34,7 @@ SECTIONS = {
         "pod-range",
         "enable-ipv6",
     ),
-    "Backup and recovery commands": ("snapshot", "recover", "restore"),
+    "Backup and recovery commands": ("snapshot", "reconnect", "recover", "restore"),
     "Encryption commands": ("encryption", "rotate-encryption", "ca"),
 }
 
@@ -44,7 +44,7 @@ SECTIONS = {
     sections=SECTIONS,
     extensions="steersman.commands.cluster",
     server_commands=(
-        *("init", "join", "upgrade", "uninstall", "restore"),
+        *("init", "join", "upgrade", "uninstall", "reconnect", "restore"),
         *("create", "list", "describe", "resize", "stop", "start", "delete"),
     ),
 )
