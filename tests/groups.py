@@ -34,7 +34,7 @@ THREE_MEMBERS = (
 # Modules that use the lab `quick`.
 MONITORED = ("test_autoscale", "test_monitoring")
 # Modules that raise a lab of their own, the longest first.
-LONG = ("test_manual", "test_faults", "test_first_hour", "test_data_histories")
+LONG = ("test_manual", "test_ageing", "test_faults", "test_first_hour", "test_data_histories")
 SHORT = ("test_etcd_store", "test_lab_command", "test_replacement", "test_scale")
 
 ORDER = ("e2e", "provisioning", *LONG, "three", "kubectl", "quick", *SHORT)
