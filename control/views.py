@@ -225,8 +225,12 @@ class CronJob(batch.CronJob, frozen=True):
     spec: CronJobSpec = field(default_factory=CronJobSpec)
 
 
+class InvolvedObject(View, frozen=True):
+    uid: str = ""
+
+
 class EventAge(KubeObject, frozen=True):
-    """The fields of an Event that determine its expiry."""
+    """The fields of an Event that determine its expiry, and whom that concerns."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Event"
@@ -234,6 +238,9 @@ class EventAge(KubeObject, frozen=True):
 
     last_timestamp: str | None = None
     event_time: str | None = None
+    type: str = ""
+    reporting_component: str = ""
+    involved_object: InvolvedObject = InvolvedObject()
 
 
 class AggregationRule(View, frozen=True):

@@ -96,7 +96,7 @@ class CertificateAuthority:
             .issuer_name(subject)
             .public_key(key.public_key())
             .serial_number(x509.random_serial_number())
-            .not_valid_before(now - BACKDATED)
+            .not_valid_before(now - CA_LIFE)  # the clock may be ahead, and a CA cannot renew itself
             .not_valid_after(now + CA_LIFE)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
             .add_extension(_key_usage(ca=True), critical=True)

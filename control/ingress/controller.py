@@ -18,6 +18,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from control.expiredwarnings import on_warning_expired
 from control.ingress import assembly, ingresses, proxyservice, reports, rules, traefik
 from control.ingress.acme import requests as certificate_requests
 from control.ingress.acme.issuer import Issuer
@@ -42,6 +43,7 @@ from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
+from control.views import EventAge
 from control.watchdog import WATCHDOG
 from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
@@ -119,6 +121,7 @@ class IngressController:
         self._nodes_changed = EarliestTimer(self._changed.set)
         self._ingresses: Cache[Ingress] = GuardedCache(client, Ingress)
         self._classes: Cache[IngressClass] = GuardedCache(client, IngressClass)
+        self._warnings: Cache[EventAge] = GuardedCache(client, EventAge, fields="type=Warning")
         self._gateways = GatewayObjects(client, self._changed.set, sleep)
         self._lookup = Lookup(feeds)
         self._secret = partial(self._lookup, "Secret")
@@ -145,6 +148,13 @@ class IngressController:
         feeds.on_document_change("Node", self._node_changed)
         feeds.on_document_change("Pod", self._pod_changed)
         feeds.on_change(self._dependency_changed)
+        on_warning_expired(self._warnings, ACTOR, self._warn_again)
+        if self._issuer is not None:
+            self._issuer.follow_warnings(self._warnings)
+
+    def _warn_again(self, uid: str) -> None:
+        self._reported = {report for report in self._reported if report[0] != uid}
+        self._changed.set()
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
         """Schedule an update if a node's addresses or eligibility changed. Ignore the frequent status changes."""
@@ -171,12 +181,13 @@ class IngressController:
     async def run(self) -> None:
         """Watch and reconcile until cancelled."""
         async with asyncio.TaskGroup() as group:
-            for part in (self._ingresses, self._classes, self._gateways, self._events):
+            for part in (self._ingresses, self._classes, self._gateways, self._events, self._warnings):
                 group.create_task(part.run())
             if self._issuer is not None:
                 group.create_task(self._issuer.run())
             await self._ingresses.synced()
             await self._classes.synced()
+            await self._warnings.synced()
             await self._gateways.synced.wait()
             await self._feeds.synced()
             self._ledger = self._ledger or await self._ledger_store.load()

@@ -3,7 +3,7 @@
 Every member saves its own snapshots in `DATA_DIR/snapshots`, so they survive the loss of the other members. The newest
 file decides when the next one is due, so restarts neither postpone a snapshot nor rotate good ones away. File names
 begin with a sequence number, because a wrong clock must not change which files are the oldest. An old snapshot is
-deleted only after the new one has been verified.
+deleted only after the new one has been verified. The snapshots have no history, which a restore would discard.
 """
 
 from __future__ import annotations

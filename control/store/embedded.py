@@ -300,6 +300,11 @@ class EmbeddedStore(Store):
         if self._machine.undecrypted and self._cipher is not None:
             require_decrypted_events(events, self._cipher.decrypt)
 
+    def snapshot_without_history(self) -> Iterator[bytes]:
+        """Take a snapshot of only the latest revision. See `Mvcc.snapshot`."""
+        encrypt = None if self._cipher is None else self._cipher.encrypt_stored
+        return self._applied.state.snapshot(encrypt, after=self.revision - 1)
+
     # Leadership
 
     @property

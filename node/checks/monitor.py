@@ -11,6 +11,7 @@ from typing import Final
 from node.checks import host, runtime, system
 from node.events import EventRecorder
 from node.pods.checkpoint import NetworkRecord
+from steersman._wallclock import Alarm
 from steersman.clock import Clock
 from steersman_common.checks.findings import HOST_CHECK_FAILED, HOST_CHECKED, Finding, Status, problems
 
@@ -43,9 +44,10 @@ class HostMonitor:
             self.report(await asyncio.to_thread(self._check))
             while self._network() is None:
                 await self._sleep(RANGES_POLL_S)
+        alarm = Alarm(self._clock, self._sleep)  # the events may expire in a suspend, and a jump may fix the clock
         while True:
             self.report(await asyncio.to_thread(self._check))
-            await self._sleep(PERIOD_S)
+            await alarm.wait(PERIOD_S)
 
     def _check(self) -> list[Finding]:
         # Whether the clock is synchronized is left to `steer doctor`: an agent cannot tell if it shares a lab's clock.

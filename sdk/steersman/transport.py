@@ -24,6 +24,7 @@ from google.protobuf.message import Message
 
 from steersman import _validity
 from steersman._contexts import Login
+from steersman._tlsfiles import TlsFiles
 from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.config import ClusterConfig, ConfigError
@@ -163,6 +164,7 @@ class GrpcTransport:
             raise ValueError("at least one member address is needed")
         self._members = list(members)
         self._credentials = credentials
+        self._files: TlsFiles | None = None
         self._metadata = tuple(metadata)
         self._tokens = login.tokens if login else None
         if login and not any(key.startswith("impersonate-") for key, _ in metadata):
@@ -201,7 +203,8 @@ class GrpcTransport:
             ConfigError: a certificate file cannot be read, or the client certificate has expired.
         """
         _validity.check_not_expired(config.certificate)
-        return cls(
+        files = TlsFiles(config.ca, config.certificate, config.key)
+        transport = cls(
             config.members,
             credentials(config.ca, config.certificate, config.key),
             metadata=metadata,
@@ -210,6 +213,8 @@ class GrpcTransport:
             connect_timeout_s=connect_timeout_s,
             login=config.login,
         )
+        transport._files = files
+        return transport
 
     @property
     def member(self) -> str:
@@ -246,6 +251,9 @@ class GrpcTransport:
         connection is kept, because it reconnects by itself. Each replacement would add TLS handshakes, and a slow
         member would never catch up with them.
         """
+        if self._files is not None and (renewed := self._files.renewed()) is not None:
+            self._retired += self._channels.values()
+            self._credentials, self._channels, self._stubs = renewed, {}, {}
         if self.member != failed:
             return
         self._member_index += 1

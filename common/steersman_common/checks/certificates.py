@@ -31,7 +31,7 @@ def judge(certificates: list[Certificate], now: dt.datetime) -> list[Finding]:
             message = (
                 f"{description} is valid from {not_before:%Y-%m-%d %H:%M} UTC, and it is {now:%Y-%m-%d %H:%M} UTC here"
             )
-            findings.append(error(CHECK, message, SET_CLOCK))
+            findings.append(error(CHECK, message, f"{SET_CLOCK}. If both are right: {renew}"))
         elif now > not_after:
             findings.append(error(CHECK, f"{description} expired on {not_after:%Y-%m-%d}", renew))
         elif not_after - now < notice:

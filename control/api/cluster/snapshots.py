@@ -23,6 +23,7 @@ from control.identity import Caller
 from control.raft.interface import NotLeaderError
 from control.raft.messages import SnapshotMeta
 from control.store import snapshot
+from control.store.embedded import EmbeddedStore
 from control.store.interface import StoreError
 from steersman.clock import Clock
 from steersman.v1 import cluster_pb2 as pb
@@ -56,13 +57,17 @@ class SnapshotHandlers:
             files[settings.name] = await asyncio.to_thread(settings.read_bytes)
         return pb.ExportKeysResponse(files=files)
 
-    async def save(self, _request: pb.SaveSnapshotRequest, caller: Caller) -> AsyncGenerator[pb.SnapshotPart, None]:
+    async def save(
+        self, _request: pb.SaveSnapshotRequest, caller: Caller, *, history: bool = True
+    ) -> AsyncGenerator[pb.SnapshotPart, None]:
         """Stream the current state in parts. Raises ApiError."""
         require(self._context.authorizer, caller, Access("get", "cluster", "snapshots"))
         try:
             await self._context.barrier.wait()
             keys = (await self._context.store.range("", limit=1)).count
             meta, chunks = self._raft.snapshot()
+            if not history and isinstance(self._context.store, EmbeddedStore):
+                chunks = self._context.store.snapshot_without_history()
         except StoreError as error:
             raise from_store(error) from None
         except NotLeaderError as error:

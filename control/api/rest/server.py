@@ -48,6 +48,7 @@ class RestServer:
         self._pki = pki
         self._router = router
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self._tls.sslobject_class = _AlertingSSLObject
         self._tls.minimum_version = ssl.TLSVersion.TLSv1_2
         self._tls.set_ciphers("ECDHE+AESGCM:ECDHE+CHACHA20")  # for TLS 1.2: forward secrecy, and no CBC mode
         # Session tickets cost a quarter of a handshake's CPU time, and Kubernetes' clients never use them.
@@ -131,6 +132,25 @@ class RestServer:
         if self._server is not None:
             self._server.pre_shutdown()
             await self._server.shutdown(SHUTDOWN_S)
+
+
+class _AlertingSSLObject(ssl.SSLObject):
+    """Tells a client why its certificate is refused, for example with the TLS alert "expired certificate".
+
+    An event loop drops the alert of a failed handshake, and kubectl then says only "EOF". So the handshake first asks
+    for more input, which makes the loop send the alert, and fails when it is called again.
+    """
+
+    _refusal: tuple[object, ...] = ()
+
+    def do_handshake(self) -> None:
+        if self._refusal:
+            raise ssl.SSLCertVerificationError(*self._refusal)
+        try:
+            super().do_handshake()
+        except ssl.SSLCertVerificationError as error:
+            self._refusal = error.args
+            raise ssl.SSLWantReadError from None
 
 
 class _Streamed(web.Request):

@@ -1,6 +1,6 @@
 """Runs a built-in controller inside a member.
 
-This extends the SDK's controller runtime with the watchdog, time slices, and retries when a quota changes.
+This extends the SDK's controller runtime with the watchdog, time slices, and retries when a quota changes or a warning expires.
 """
 
 from __future__ import annotations
@@ -12,11 +12,12 @@ from collections.abc import Sequence
 from typing import Any, Generic
 
 from control.controllers.framework.controller import Caches, Controller, Key, View
+from control.expiredwarnings import on_warning_expired
 from control.timeslice import TimeSlice
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
 from steersman import ApiError, AsyncClient
 from steersman._reconciliation.events import Recorder, reference
-from steersman._reconciliation.intents import NOTHING, WARNING, Failure, Result, Write
+from steersman._reconciliation.intents import NOTHING, WARNING, Failure, RecordEvent, Result, Write
 from steersman._reconciliation.runtime import Runtime
 from steersman.clock import Clock
 from steersman.types import KubeObject
@@ -37,12 +38,20 @@ class ControllerRuntime(Runtime[Key], Generic[Key, View]):
         self._controller = controller
         self._over_quota: dict[tuple[str, str], set[Key]] = {}  # by the namespace and name of the exceeded quota
         self._slow_keys: set[Key] = set()
+        self._warned: dict[Key, set[str]] = {}  # the UIDs that each key's last reconciliation warned about
 
     def start(self) -> None:
         """Subscribe to the caches."""
         self._controller.watch(self.enqueue)
         if "ResourceQuota" in self._caches:
             self._caches["ResourceQuota"].subscribe(self._quota_changed)
+        if "Event" in self._caches:
+            on_warning_expired(self._caches["Event"], self.name, self._warning_expired)
+
+    def _warning_expired(self, uid: str) -> None:
+        for key, uids in self._warned.items():
+            if uid in uids:
+                self.enqueue(key)
 
     def _quota_changed(self, old: Any, _new: Any) -> None:
         """Retry the keys that exceeded the quota, in a fixed order.
@@ -71,12 +80,14 @@ class ControllerRuntime(Runtime[Key], Generic[Key, View]):
     async def _reconcile(self, key: Key, cause: int) -> Result | None:
         began = self._clock.monotonic()
         subject = self._subject(key)
+        self._warned.pop(key, None)
         try:
             attempt = Attempt.of(self.name, subject) if subject is not None else None
             result = await WATCHDOG.run(attempt, self._observe_and_reconcile(key))
         except SetAsideError as error:
             assert subject is not None
             self._recorder.record(reference(subject), WARNING, SET_ASIDE, str(error), cause=cause)
+            self._warned[key] = {subject.uid}
             self._failures.pop(key, None)
             return NOTHING
         except ApiError as error:
@@ -88,6 +99,9 @@ class ControllerRuntime(Runtime[Key], Generic[Key, View]):
             self._retry(key, cause, None)
             return None
         self._reconcile_time.observe(self._clock.monotonic() - began)
+        for intent in result.intents:
+            if isinstance(intent, RecordEvent) and intent.type == WARNING:
+                self._warned.setdefault(key, set()).add(intent.about.uid)
         for reason in result.reasons:
             log.debug("%s: %s: %s", self.name, key, reason)
         return result

@@ -29,6 +29,8 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.network import metallb
 from control.controllers.network.addresspool import AddressPool
 from control.controllers.network.allocations import Allocations
+from control.expiredwarnings import on_warning_expired
+from control.views import EventAge
 from steersman import Cache
 from steersman._reconciliation.events import reference
 from steersman._reconciliation.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
@@ -282,6 +284,7 @@ class LoadBalancerController(Controller[str, View]):
     def __init__(self, context: ControllerContext, options: Options) -> None:
         self._services = context.cache(Service, balanced=balanced, external=_external)
         self._namespaces = context.cache(Namespace)
+        self._events = context.cache(EventAge)
         self._metallb = metallb.Requests(context)
         self._client = context.client
         self._pool = options.pool
@@ -299,7 +302,14 @@ class LoadBalancerController(Controller[str, View]):
                 self._changed.add(new.key)
             enqueue(ALL, self._services.change_revision)
 
+        def warn_again(uid: str) -> None:
+            self._changed.update(
+                service.key for service in self._services.by_index("balanced", ALL) if service.uid == uid
+            )
+            enqueue(ALL, 0)
+
         self._services.subscribe(changed)
+        on_warning_expired(self._events, NAME, warn_again)
         self._metallb.watch(enqueue, ALL)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002

@@ -267,7 +267,7 @@ class AttachDetachController(Controller[str, View]):
         for node, attachment in attachments.items():
             error = attachment.status.attach_error
             state = attachment.status.attached, error.message if error is not None else ""
-            if self._reported.get(attachment.uid, (False, "")) != state:
+            if self._reported.get(attachment.uid, (False, "")) != state or (error is not None and not state[0]):
                 self._reported[attachment.uid] = state
                 nodes.add(node)
         return frozenset(nodes)

@@ -65,8 +65,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if unmanaged:
         selected = f"Pods selected by this PodDisruptionBudget (selector: {budget.name})"
         message = f"{selected} were found to be unmanaged: {unmanaged[0]}"
-        if budget.status.observed_generation != budget.metadata.generation:
-            plan.add(RecordEvent(reference(budget), WARNING, "UnmanagedPods", message))
+        plan.add(RecordEvent(reference(budget), WARNING, "UnmanagedPods", message))
     status = {
         "disruptionsAllowed": allowed,
         "currentHealthy": healthy,

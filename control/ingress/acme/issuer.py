@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
+from control.expiredwarnings import on_warning_expired
 from control.ingress.acme import secrets
 from control.ingress.acme.ledger import Ledger, key_of
 from control.ingress.acme.orders import Challenge, HostsFailedError, OrderError, wait_for_proxies
@@ -22,7 +23,8 @@ from control.ingress.acme.settings import FAILED, ISSUED, ORDERED, AcmeSettings
 from control.ingress.acme.storage import Storage
 from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import Rule
-from steersman import ApiError, AsyncClient
+from control.views import EventAge
+from steersman import ApiError, AsyncClient, Cache
 from steersman._reconciliation.events import EventRecorder, reference
 from steersman._wallclock import Alarm
 from steersman.clock import Clock, rfc3339
@@ -39,7 +41,6 @@ ACTOR: Final = "acme-issuer"
 SETTLE_S = 5.0
 MAX_SLEEP_S: Final = 60.0
 MIN_PAUSE_S: Final = 0.5  # between rounds; also lets the Ingress controller see the Secret that was just written
-REMIND_S: Final = 1800.0  # how often warnings are repeated: `steer why` reads events, which expire after an hour
 RESTART_DELAY_S: Final = 10.0
 PROBED_NODES: Final = 8
 
@@ -94,7 +95,7 @@ class Issuer:
         self._changed = asyncio.Event()
         self._challenges: Collection[Challenge] = ()
         self._silent_nodes: Sequence[str] = ()  # nodes that did not answer the latest challenges
-        self._reported: dict[tuple[str, str], tuple[str, float]] = {}  # message and time, by Secret and object
+        self._reported: dict[tuple[str, str], str] = {}  # the last warning, by Secret and object
         self._account: Account | None = None
 
     # --- for the Ingress controller ---
@@ -104,6 +105,13 @@ class Issuer:
         self._requests = {request.secret: request for request in requests}
         self._first_seen = {secret: self._first_seen.get(secret, now) for secret in self._requests}
         self._changed.set()
+
+    def follow_warnings(self, warnings: Cache[EventAge]) -> None:
+        def warn_again(uid: str) -> None:
+            self._reported = {key: message for key, message in self._reported.items() if key[1] != uid}
+            self._changed.set()
+
+        on_warning_expired(warnings, ACTOR, warn_again)
 
     def add_routes(
         self, tables: Mapping[str, list[Rule]], ports: tuple[Port, ...]
@@ -181,7 +189,7 @@ class Issuer:
                 problems[request.secret].append(f"{delay.reason}. Next attempt: {next_attempt}")
             else:
                 due.append((renewal is None, start, request))
-        self._report(problems, now)
+        self._report(problems)
         return min(due, key=lambda item: item[:2])[2] if due else None, wake_at - now
 
     def _is_due(self, request: Request) -> bool:
@@ -295,15 +303,13 @@ class Issuer:
             self._events.record(reference(obj), "Normal", reason, f"Secret {request.name}: {message}")
             self._reported.pop((request.secret, obj.uid), None)
 
-    def _report(self, problems: Mapping[str, list[str]], now: float) -> None:
+    def _report(self, problems: Mapping[str, list[str]]) -> None:
         reported = {}
         for secret, reasons in problems.items():
             request = self._requests[secret]
             message = f"Secret {request.name}: {'; '.join(reasons)}"
             for obj in request.objects.values() if reasons else ():
-                previous, reported_at = self._reported.get((secret, obj.uid), ("", 0.0))
-                if previous != message or now - reported_at >= REMIND_S:
+                if self._reported.get((secret, obj.uid)) != message:
                     self._events.record(reference(obj), "Warning", FAILED, message)
-                    reported_at = now
-                reported[secret, obj.uid] = message, reported_at
+                reported[secret, obj.uid] = message
         self._reported = reported

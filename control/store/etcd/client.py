@@ -24,6 +24,7 @@ from control.store.etcd import rpc_pb2 as rpc
 from control.store.etcd import rpc_pb2_grpc as rpc_grpc
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from control.store.interface import OverloadedError, StoreError, StoreFullError
+from steersman._tlsfiles import TlsFiles
 from steersman_common.cancellation import is_cancelled
 
 CALL_S: Final = 1.5  # timeout per attempt: slightly longer than an etcd election
@@ -73,19 +74,25 @@ class Endpoint:
 
     def __init__(self, address: str, credentials: grpc.ChannelCredentials) -> None:
         self.address = address
-        self.channel = grpc.aio.secure_channel(address, credentials, options=OPTIONS)
+        self.watches: set[Any] = set()  # open watch calls
+        self.connect(credentials)
+
+    def connect(self, credentials: grpc.ChannelCredentials) -> None:
+        """Use a new channel for further calls."""
+        self.channel = grpc.aio.secure_channel(self.address, credentials, options=OPTIONS)
         self.kv = rpc_grpc.KVStub(self.channel)
         self.watch = rpc_grpc.WatchStub(self.channel)
         self.lease = rpc_grpc.LeaseStub(self.channel)
         self.maintenance = rpc_grpc.MaintenanceStub(self.channel)
         self.cluster = rpc_grpc.ClusterStub(self.channel)
-        self.watches: set[Any] = set()  # open watch calls
 
 
 class EtcdClient:
     """A client of one etcd cluster. Create it in a running event loop, and `close` it when done."""
 
     def __init__(self, address: EtcdAddress, tls: EtcdTls) -> None:
+        self._files = TlsFiles(tls.ca, tls.certificate, tls.key)
+        self._retired: list[grpc.aio.Channel] = []  # with earlier certificates; calls may still use them
         credentials = grpc.ssl_channel_credentials(
             tls.ca.read_bytes(), tls.key.read_bytes(), tls.certificate.read_bytes()
         )
@@ -105,6 +112,10 @@ class EtcdClient:
 
     def mark_failed(self, endpoint: Endpoint) -> None:
         """Fail over to the next endpoint and cancel this endpoint's watches, unless that already happened."""
+        if (renewed := self._files.renewed()) is not None:
+            for member in self._endpoints:
+                self._retired.append(member.channel)
+                member.connect(renewed)
         if endpoint is self.endpoint and len(self._endpoints) > 1:
             self._current = (self._current + 1) % len(self._endpoints)
             abandoned, endpoint.watches = endpoint.watches, set()
@@ -113,8 +124,8 @@ class EtcdClient:
 
     async def close(self) -> None:
         """Close every connection."""
-        for endpoint in self._endpoints:
-            await endpoint.channel.close()
+        for channel in (*self._retired, *(endpoint.channel for endpoint in self._endpoints)):
+            await channel.close()
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         """Read a range of keys. Raises EtcdError if no member responds."""

@@ -187,10 +187,13 @@ class EventRecorder:
                 log.debug("cannot write events: %s", error)
                 self._on_error(error)
                 continue
-            for event_series, (key, _), result in zip(series, batch, results, strict=True):
+            for event_series, (key, event), result in zip(series, batch, results, strict=True):
                 if result.error is None:
                     event_series.stored = True
-                else:  # the Event has expired, or its namespace is terminating: start a new series next time
+                elif event_series.stored and result.error.reason == "NotFound":  # it has expired: create it again
+                    event_series.stored = False
+                    self._pending.setdefault(key, event)
+                else:  # its namespace may be terminating: start a new series next time
                     self._series.pop(key, None)
                     DROPPED.labels(self.component, "refused").inc()
                     self._on_error(result.error)

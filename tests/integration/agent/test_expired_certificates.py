@@ -172,3 +172,7 @@ async def test_a_wrong_clock_leaves_a_member_with_a_valid_certificate(tmp_path: 
     await asyncio.sleep(0)
     assert keeping.cancel()
     assert credentials.life(pki.read(pki.certificate)).includes(SystemClock().now())
+
+
+def test_a_ca_that_was_created_with_the_clock_ahead_is_valid(tmp_path: Path) -> None:
+    assert credentials.life(files.create_ca(tmp_path, days_ago(-1000)).signer_pem).includes(SystemClock().now())

@@ -222,7 +222,7 @@ async def test_strangers_certificates_are_refused(cluster: Any, rest: Any, tmp_p
     files.create_user(tmp_path, tmp_path / "ca", "admin", ["system:masters"], SystemClock())
     tls = cluster.tls(user="")
     tls.load_cert_chain(tmp_path / "admin.crt", tmp_path / "admin.key")
-    with pytest.raises(aiohttp.ClientConnectionError):
+    with pytest.raises(aiohttp.ClientConnectionError, match="alert unknown ca"):
         await rest.session.get(f"{rest.base}/api", ssl=tls)
     async with rest.session.get(f"{rest.base}/api", ssl=cluster.tls()) as response:
         assert response.status == 200

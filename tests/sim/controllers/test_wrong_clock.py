@@ -1,4 +1,4 @@
-"""Controllers carry on after a clock that was ahead has left its timestamps in their objects."""
+"""Controllers carry on after a clock that was ahead has left its timestamps in their objects, or expired their Events."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ from typing import Any
 
 import pytest
 
+from control.controllers.network import loadbalancer
+from control.controllers.network.addresspool import parse_pool
 from steersman.clock import rfc3339
-from steersman.types import CronJob, Deployment, Event, Job
+from steersman.types import CronJob, Deployment, Event, Job, Pod, PodDisruptionBudget, Service
 
 POD = {"containers": [{"name": "c", "image": "i"}]}
 JOB = {"template": {"spec": {**POD, "restartPolicy": "Never"}}}
@@ -77,3 +79,23 @@ async def test_a_rollout_ends_and_no_event_stays_in_the_future(ahead: Any, node_
     await ahead.advance(40, step=10)
     assert reason in [condition.reason for condition in (await ahead.client.get(Deployment, "work")).status.conditions]
     assert all(event.last_timestamp <= rfc3339(ahead.clock.now()) for event in await ahead.client.list(Event))
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "reason"),
+    [
+        (Service, {"type": "LoadBalancer", "loadBalancerIP": "192.0.2.9", "ports": [{"port": 80}]}, "AllocationFailed"),
+        (PodDisruptionBudget, {"maxUnavailable": 1, "selector": {}}, "UnmanagedPods"),
+    ],
+)
+async def test_a_warning_lasts_as_long_as_its_fault(ahead: Any, kind: Any, spec: dict, reason: str) -> None:
+    (balancer,) = (runtime for runtime in ahead.controllers.runtimes if runtime.name == loadbalancer.NAME)
+    balancer._controller._pool = parse_pool("192.0.2.1/32")
+    await ahead.client.create(document(Pod, **POD) | {"metadata": {"name": "bare"}})
+    await ahead.client.create(document(kind, **spec))
+    for _ in range(3):
+        await jump(ahead, 1)
+        assert [event.reason for event in await ahead.client.list(Event)] == [reason]
+    await ahead.client.delete(kind, "work")
+    await jump(ahead, 1)
+    assert not (await ahead.client.list(Event)).items

@@ -175,12 +175,15 @@ async def test_an_excluded_node_serves_nothing_and_gets_no_tls_key(plane: Plane)
     await plane.until(lambda: node.has("Secret/default/cert"))
 
 
-async def test_what_is_not_served_is_an_event(plane: Plane) -> None:
+async def test_what_is_not_served_is_an_event_also_after_that_has_expired(plane: Plane) -> None:
     await make(plane, "a", **{"nginx.ingress.kubernetes.io/mirror-target": "https://b.example"})
 
     async def has_arrived() -> bool:
         return any(b"mirror-target is not supported" in kv.value for kv in plane.store.present("/core/events/").kvs)
 
+    await comes(has_arrived, expected=True)
+    for event in await plane.client.list("v1/Event", "default"):
+        await plane.client.delete("v1/Event", event["metadata"]["name"], "default")
     await comes(has_arrived, expected=True)
 
 
