@@ -59,7 +59,7 @@ class UserRecord(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True
 
     def unblocked(self, now: dt.datetime) -> UserRecord:
         """Return the record with its block lifted. Certificates issued until `now` stay revoked."""
-        return replace(self, blocked=False, revoked_at=now) if self.blocked else self
+        return replace(self, blocked=False, revoked_at=max(now, self.revoked_at or now)) if self.blocked else self
 
     def with_certificate(self, holder: Caller) -> UserRecord:
         """Return a copy of the record that lists the certificate of `holder` as valid."""

@@ -17,7 +17,7 @@ Invariants:
 - A read at any revision in (compacted, revision] returns what a read returned when that revision was the latest.
 - Readers share versions, so versions are immutable, with three exceptions. Compaction clears the `previous` link, a
   value that could not be decrypted is replaced by its plaintext when the encryption key arrives, and `_set_time` corrects
-  times in the future.
+  the times of a wrong clock.
 
 `restore` verifies each chunk of a snapshot, and the snapshot as a whole, before it replaces the state. A damaged
 snapshot raises `SnapshotDamagedError` and leaves the state unchanged.
@@ -91,6 +91,7 @@ class Mvcc:
         self.revision = 0  # the latest revision
         self.compacted = 0  # revisions up to and including this one are compacted
         self.time = 0  # the latest time of any command, in ms
+        self._set_back_from = 0  # the time before the clock was set back, until it reaches that time again
         self.live_bytes = 0  # the size of all live keys and their values
         self.history_bytes = 0  # the memory that compacting all history would free
         self.conflicts = 0  # transactions with a failed precondition since this process started
@@ -147,14 +148,25 @@ class Mvcc:
         return Committed(revision, tuple(values))
 
     def _set_time(self, time: int) -> None:
-        """Advance to a command's time. If the clock was set far back, go back too, or time would stand still for that long."""
-        if time >= self.time:
+        """Advance to a command's time. If the clock was set far back, go back too, or time would stand still for that long.
+
+        If the clock then jumps forward again, the earlier time was the wrong one. The history moves forward too, so that
+        it does not expire. A member that loaded a snapshot in between does not know this, and has a shorter history.
+        """
+        if self.time - time > MAX_SKEW_MS:
+            self._set_back_from, self.time = self.time, time
+            self._redate(min, time)
+        elif time > self.time:
+            if 0 < self._set_back_from <= time:
+                if time - self.time > MAX_SKEW_MS:
+                    self._redate(max, self._set_back_from)
+                self._set_back_from = 0
             self.time = time
-        elif self.time - time > MAX_SKEW_MS:
-            self.time = time
-            for changed in self._changes:
-                for version in changed:
-                    version.time = min(version.time, time)
+
+    def _redate(self, choose: Callable[[int, int], int], limit: int) -> None:
+        for changed in self._changes:
+            for version in changed:
+                version.time = choose(version.time, limit)
 
     def _put(self, op: Put, revision: int, digits: bytes, cause: Cause) -> Version:
         key = op.key

@@ -28,7 +28,7 @@ from node.controlplane.session import ControlPlane
 from node.metrics import NodeMetrics
 from node.runtime.images.clusterimages import client_tls
 from steersman._wallclock import Alarm
-from steersman.clock import Clock, Entropy
+from steersman.clock import Clock, Entropy, rfc3339
 from steersman.transport import PATIENT_OPTIONS
 
 log = logging.getLogger("node")
@@ -201,6 +201,11 @@ class Enrolment:
                 self._may_rejoin = False
                 await self._obtain("its certificate was revoked")
         elif not life.includes(now) or not life.includes(self._clock.now()):  # either clock may be the right one
+            log.warning(
+                "the node's certificate is valid from %s to %s, and the time here is %s: if it cannot be renewed, "
+                "correct the clock of this host or of the members",
+                *map(rfc3339, (*life, self._clock.now())),
+            )
             await self._obtain("", give_up_s=0.0)
         if self.identity.certificate != certificate:
             control.credentials_changed()

@@ -17,6 +17,7 @@ from control.insight.why.missing import created_since, missing, origin_in
 from control.insight.why.pulls import pull_advice
 from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
+from steersman.clock import parse_time
 from steersman.types import Event, Node, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus
 from steersman_common.annotations import JOB_FAILED
@@ -123,7 +124,10 @@ class _Container:
 
     def _is_in_crash_loop(self, last: ContainerStateTerminated) -> bool:
         """Return whether a running container is probably between two crashes."""
-        lasted_s = self.view.seconds_since(last.started_at) - self.view.seconds_since(last.finished_at)
+        started, finished = (
+            parse_time(time) if time else self.view.now for time in (last.started_at, last.finished_at)
+        )
+        lasted_s = (finished - started).total_seconds()
         repeated = self.status.restart_count > 1 or self._killed_by_probe() is not None
         return repeated and 0 <= lasted_s < CRASH_LOOP_RESET_S and self.running_s < lasted_s + STABLE_AFTER_S
 

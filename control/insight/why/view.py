@@ -20,6 +20,7 @@ from control.insight.why.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource
 from control.store.history import PastWrite
 from control.store.interface import KeyValue
+from steersman._wallclock import is_future
 from steersman.answers import LogReference
 from steersman.clock import parse_time
 from steersman.errors import ApiError
@@ -207,8 +208,9 @@ class View:
         return str(human_duration(max((self.now - when).total_seconds(), 0.0)))
 
     def seconds_since(self, time: str | None) -> float:
-        """Return the seconds since a timestamp, or 0 without a timestamp."""
-        return (self.now - parse_time(time)).total_seconds() if time else 0.0
+        """Return the seconds since a timestamp, or 0 without one. A time that a wrong clock put far ahead counts as old."""
+        seconds = (self.now - parse_time(time)).total_seconds() if time else 0.0
+        return -seconds if is_future(time, self.now) else seconds
 
     # --- loading ---
 

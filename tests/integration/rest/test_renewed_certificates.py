@@ -1,4 +1,4 @@
-"""A channel that is already open reconnects with the renewed certificate."""
+"""Renewed certificates take effect, also on channels that are already open."""
 
 from __future__ import annotations
 
@@ -40,3 +40,13 @@ async def test_a_follower_forwards_writes_with_its_renewed_certificate(tmp_path:
         follower._certificate_renewed()
         rest = cluster.rest(cluster.members.index(follower))
         await rest.made("/api/v1/namespaces/default/configmaps", config_map("note"))
+
+
+async def test_a_cluster_that_was_installed_with_the_clock_ahead_starts(tmp_path: Path, monkeypatch) -> None:
+    clock = HostClock(FUTURE)
+    monkeypatch.setattr("tests.integration.served.CLOCK", clock)
+    cluster = Cluster(tmp_path, 3)
+    clock.ahead_s = -FUTURE.ahead_s
+    files.renew_user(tmp_path / "admin.crt", tmp_path / "ca", clock)
+    async with cluster:
+        await cluster.rest().made("/api/v1/namespaces/default/configmaps", config_map("note"))

@@ -210,3 +210,10 @@ def test_time_continues_after_a_clock_that_was_ahead() -> None:
     for time in (10**11, 5000, 6000):
         state.apply(Txn((Put("/a", b""),)), time)
     assert [versions[0].time for versions in state.changes(0)] == [5000, 5000, 6000]
+
+
+def test_a_boot_with_the_clock_behind_expires_no_history() -> None:
+    state = Mvcc()
+    for time in (10**11, 5000, 6000, 10**11 + 9000):
+        state.apply(Txn((Put("/a", b""),)), time)
+    assert [versions[0].time - 10**11 for versions in state.changes(0)] == [0, 0, 0, 9000]
