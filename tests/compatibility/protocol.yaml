@@ -126,6 +126,7 @@ steersman.v1.AgentMessage.hello: 1 steersman.v1.Hello
 steersman.v1.AgentMessage.image_offer: 12 steersman.v1.ImageOffer
 steersman.v1.AgentMessage.image_query: 13 steersman.v1.ImageQuery
 steersman.v1.AgentMessage.local_volume: 10 steersman.v1.LocalVolume
+steersman.v1.AgentMessage.replaced_data: 20 steersman.v1.ReplacedData
 steersman.v1.AgentMessage.samples: 4 steersman.v1.ResourceSamples
 steersman.v1.AgentMessage.status: 3 steersman.v1.StatusReport
 steersman.v1.AgentMessage.trash_erasure: 11 steersman.v1.TrashErasure
@@ -636,6 +637,10 @@ steersman.v1.RemoveMemberRequest.name: 1 string
 steersman.v1.RenewExpiredRequest.certificate_pem: 1 bytes
 steersman.v1.RenewExpiredRequest.csr_pem: 2 bytes
 steersman.v1.RenewRequest.csr_pem: 1 bytes
+steersman.v1.ReplacedData.claim_uid: 4 string
+steersman.v1.ReplacedData.data_id: 3 string
+steersman.v1.ReplacedData.uid: 2 string
+steersman.v1.ReplacedData.volume: 1 string
 steersman.v1.ReportEncryptionRequest.member: 1 steersman.v1.MemberEncryption
 steersman.v1.ReportPart.data: 1 bytes
 steersman.v1.ReportRequest.since: 1 string
@@ -775,16 +780,20 @@ steersman.v1.UserCertificate.expires: 3 string
 steersman.v1.UserCertificate.groups: 2 repeated string
 steersman.v1.UserCertificate.key: 1 string
 steersman.v1.VolumeEnd.layout: 2 string
+steersman.v1.VolumeEnd.replaced: 3 string
 steersman.v1.VolumeEnd.sha256: 1 string
+steersman.v1.VolumesReady.holds: 2 bool
 steersman.v1.VolumesReady.live_reason: 1 string
 steersman.v1.VolumesStart.Mode.EXPORT: '1'
 steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'
 steersman.v1.VolumesStart.Mode.IMPORT: '3'
 steersman.v1.VolumesStart.Mode.IMPORT_OVERWRITE: '4'
 steersman.v1.VolumesStart.Mode.MODE_UNSPECIFIED: '0'
+steersman.v1.VolumesStart.hold: 5 bool
 steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32
 steersman.v1.VolumesStart.mode: 3 steersman.v1.VolumesStart.Mode
 steersman.v1.VolumesStart.node: 1 string
+steersman.v1.VolumesStart.spare_bytes: 6 uint64
 steersman.v1.VolumesStart.volumes: 2 repeated bytes
 steersman.v1.WatchEvent.Kind.ADDED: '1'
 steersman.v1.WatchEvent.Kind.BOOKMARK: '4'

@@ -204,6 +204,7 @@ steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
 steersman.compose.convert.CONFIG_HASH: value
+steersman.compose.convert.Claims: steersman_cli.compose._claims.Claims
 steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=(), sources=..., obstacles=...)'
 steersman.compose.convert.Conversion.documents: property
 steersman.compose.convert.DNS_ALIASES: value
@@ -219,9 +220,9 @@ steersman.compose.convert.SERVICE: value
 steersman.compose.convert.STOP_GRACE_S: value
 steersman.compose.convert.Storage: steersman_cli.compose.storage.Storage
 steersman.compose.convert.container: steersman_cli.compose.containers.container
-steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None)'
+steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None, claims=None, known=None)'
 steersman.compose.convert.image_of: '(project, name)'
-steersman.compose.convert.object_name: steersman_cli.compose.storage.object_name
+steersman.compose.convert.object_name: steersman_cli.compose._claims.object_name
 steersman.compose.convert.published_ports: '(name, service, selector, labelled, *, local, isolated)'
 steersman.compose.convert.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.convert.seconds: steersman_cli.compose.containers.seconds
@@ -238,7 +239,7 @@ steersman.compose.networking.headless_services: '(name, service, linked, selecto
 steersman.compose.networking.labels: (service)
 steersman.compose.networking.links: (project)
 steersman.compose.networking.names: '(name, service, linked=())'
-steersman.compose.networking.object_name: steersman_cli.compose.storage.object_name
+steersman.compose.networking.object_name: steersman_cli.compose._claims.object_name
 steersman.compose.networking.open_door: '(name, service, selector, labelled)'
 steersman.compose.networking.policies: '(project, labelled)'
 steersman.compose.networking.published: '(name, service, selector, labelled, *, local)'
@@ -262,6 +263,8 @@ steersman.compose.project.Project.services: property
 steersman.compose.project.Project.with_dependencies: (names)
 steersman.compose.project.Project.with_service: '(name, **keys)'
 steersman.compose.project.ProjectError: callable
+steersman.compose.project.RESTART_CONDITION: value
+steersman.compose.project.RESTART_POLICY: value
 steersman.compose.project.TIMEOUT_S: value
 steersman.compose.project.USUAL: value
 steersman.compose.project.load: '(files=(), *, name='''', profiles=(), env_files=(), services=())'
@@ -297,6 +300,7 @@ steersman.compose.running.START_TIMEOUT_S: value
 steersman.compose.running.StartError: callable
 steersman.compose.running.UpOptions: 'class (wait=True, no_deps=False, force_recreate=False, no_recreate=False, renew_anonymous_volumes=False, remove_orphans=False, only_dependencies=False)'
 steersman.compose.running.VOLUMES: value
+steersman.compose.running.project_of: steersman_cli.compose._claims.project_of
 steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.scheduling: module
 steersman.compose.scheduling.Notes: steersman_cli.compose.notes.Notes
@@ -306,6 +310,7 @@ steersman.compose.scheduling.replicas: (service)
 steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
 steersman.compose.scheduling.uses_gpus: steersman_cli.compose._gpus.uses_gpus
 steersman.compose.storage: module
+steersman.compose.storage.Claims: steersman_cli.compose._claims.Claims
 steersman.compose.storage.DEFAULT_CLAIM_SIZE: value
 steersman.compose.storage.FILE: value
 steersman.compose.storage.FILE_KEY: value
@@ -316,14 +321,15 @@ steersman.compose.storage.PodStorage.add: '(name, source, target, **options)'
 steersman.compose.storage.ProjectError: steersman_cli.compose.project.ProjectError
 steersman.compose.storage.SIZE: value
 steersman.compose.storage.SMALL: value
-steersman.compose.storage.Storage: 'class (project, labelled, *, local, directory=None, existing=())'
+steersman.compose.storage.Storage: 'class (project, labelled, *, local, directory=None, existing=(), known=None)'
 steersman.compose.storage.Storage.claim_of: (volume)
 steersman.compose.storage.Storage.claims: ()
 steersman.compose.storage.Storage.files: ()
 steersman.compose.storage.Storage.mount: '(name, service, notes)'
 steersman.compose.storage.Storage.of_service: '(name, service, notes)'
 steersman.compose.storage.TMPFS_OPTION: value
-steersman.compose.storage.object_name: (text)
+steersman.compose.storage.dotted_name: steersman_cli.compose._claims.dotted_name
+steersman.compose.storage.object_name: steersman_cli.compose._claims.object_name
 steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.storage.replicas: steersman_cli.compose.scheduling.replicas
 steersman.config: module
@@ -470,6 +476,7 @@ steersman.images.buildah.buildah: '(cluster, program=''buildah'')'
 steersman.images.buildah.ensure: (say)
 steersman.images.buildah.renamed: steersman.deprecation.renamed
 steersman.images.buildah.server_of: steersman.kubeconfig.server_of
+steersman.images.buildah.shell_command: steersman_common.shell.shell_command
 steersman.images.cluster_registry: module
 steersman.images.cluster_registry.ApiError: steersman.errors.ApiError
 steersman.images.cluster_registry.ClusterConfig: steersman.config.ClusterConfig

@@ -111,7 +111,9 @@ class VolumeRestorer:
         self, saved: SavedVolume, volume: Document, node: Node, *, is_own_copy: bool = False, moves: bool = False
     ) -> AsyncIterator[transfer.Commit]:
         self._check_mode(saved, volume)
-        if self.overwrite and volume_state(volume) != State.EMPTY and not moves and await self._has_no_trash(volume):
+        spare_bytes = saved.part.size if self.overwrite and "uid" in volume["metadata"] and not moves else 0
+        if spare_bytes and await self._has_no_trash(volume):
+            spare_bytes = 0
             self.progress.warn(
                 f"the current data of {volume['metadata']['name']} will be erased, because its trash period is 0"
             )
@@ -135,7 +137,7 @@ class VolumeRestorer:
         async with (
             aclosing(archive()) as chunks,
             transfer.staged_import(
-                self.client, node.name, volume, chunks, self.progress, overwrite=overwrite
+                self.client, node.name, volume, chunks, self.progress, overwrite=overwrite, spare_bytes=spare_bytes
             ) as commit,
         ):
             yield commit

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -93,10 +93,13 @@ def last_copies(
     return needed
 
 
-def _check_before_deleting(restic: Restic) -> None:
-    """Raise BackupError if the repository is damaged, because then only the old backups may be restorable."""
+def _check_before_deleting(restic: Restic, successors: Sequence[catalog.Backup]) -> None:
+    """Raise BackupError if the repository or a newer backup is damaged. Only the old backups may be restorable then."""
     try:
-        restic.run("check")
+        restic.run("check")  # reads no data
+        for backup in successors:
+            for part in backup.manifest.parts:
+                deque(backup.read(part), maxlen=0)
     except (LockedError, NoSpaceError):
         raise
     except BackupError as error:
@@ -110,10 +113,12 @@ def prune(
     *,
     dry_run: bool,
     claims: Mapping[str, Sequence[Document]] | None = None,
+    verified: str = "",
 ) -> list[str]:
     """Delete the expired backups and free their space. Returns their IDs. Raises BackupError.
 
     A claim counts as existing if its cluster's newest backup lists it, or `claims` does under the cluster's UID.
+    Each cluster's newest complete backup is read first, unless its ID is `verified`.
     """
     restic_snapshots, backups = catalog.inventory(restic)
     backups = [catalog.inspected(restic, backup, restic_snapshots) for backup in backups]
@@ -133,7 +138,11 @@ def prune(
     if dry_run:
         return sorted(doomed)
     if doomed:
-        _check_before_deleting(restic)
+        losing = (intact for intact in clusters.values() if any(backup.id in doomed for backup in intact))
+        newest = {(b.cluster, b.cluster_uid): b for intact in losing for b in intact if b.status == COMPLETE}
+        _check_before_deleting(
+            restic, [catalog.open_listed(restic, b, restic_snapshots) for b in newest.values() if b.id != verified]
+        )
     # Manifests first: if this is interrupted, no listed backup lacks its archives.
     manifests = [backup.snapshot for backup in backups if backup.id in doomed]
     archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]

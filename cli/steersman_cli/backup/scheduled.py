@@ -202,7 +202,7 @@ def _back_up(
     _verify(restic, manifest.id, reporter, manifest.status)
     reporter.begin("pruning old backups")
     try:
-        pruning.prune(restic, status.schedule.keep, SystemClock().now(), dry_run=False)
+        pruning.prune(restic, status.schedule.keep, SystemClock().now(), dry_run=False, verified=manifest.id)
     except BackupError as error:
         result.prune_error = str(error)
     if manifest.failed:

@@ -57,12 +57,25 @@ class _Call:
         return False
 
     async def start(
-        self, mode: Start.Mode.ValueType, volumes: Sequence[Document], max_freeze_s: int = 0, *, hold: bool = False
+        self,
+        mode: Start.Mode.ValueType,
+        volumes: Sequence[Document],
+        max_freeze_s: int = 0,
+        *,
+        hold: bool = False,
+        spare_bytes: int = 0,
     ) -> pb.VolumesReady:
         documents = [json.dumps(volume).encode() for volume in volumes]
         await self.send(
             pb.StreamFrame(
-                volumes=Start(node=self._node, volumes=documents, mode=mode, max_freeze_seconds=max_freeze_s, hold=hold)
+                volumes=Start(
+                    node=self._node,
+                    volumes=documents,
+                    mode=mode,
+                    max_freeze_seconds=max_freeze_s,
+                    hold=hold,
+                    spare_bytes=spare_bytes,
+                )
             )
         )
         return (await self.receive("volumes_ready")).volumes_ready
@@ -142,8 +155,11 @@ async def staged_import(
     progress: Progress,
     *,
     overwrite: bool,
+    spare_bytes: int = 0,
 ) -> AsyncIterator[Commit]:
     """Unpack an archive beside a volume. The volume changes only if the block calls the function that it gets.
+
+    With the archive's size in `spare_bytes`, the node refuses to replace data that its trash would have no space for.
 
     Raises ApiError, DataExistsError, VolumeError.
     """
@@ -159,7 +175,9 @@ async def staged_import(
         return result
 
     try:
-        ready = await call.start(Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume], hold=True)
+        ready = await call.start(
+            Start.IMPORT_OVERWRITE if overwrite else Start.IMPORT, [volume], hold=True, spare_bytes=spare_bytes
+        )
         if overwrite and not ready.holds and "uid" in volume["metadata"]:
             progress.warn(f"the agent of {node} is too old to keep the replaced data in the trash")
         async for chunk in archive:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import shutil
 import threading
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
@@ -27,8 +28,10 @@ from node.volumes.transfer.restore import DataExistsError, Restore
 from node.volumes.trash import Trash
 from steersman.types.core import Pod
 from steersman.v1 import streams_pb2 as pb
-from steersman_common.localvolumes import is_local
+from steersman_common.localvolumes import RESERVED, SIZE, is_local
 from steersman_common.references import claim_names
+from steersman_common.shell import shell_command
+from steersman_common.trash import PERIOD
 
 T = TypeVar("T")
 Frame = pb.StreamFrame
@@ -106,7 +109,7 @@ class VolumeStreams:
             if start.mode in (start.EXPORT, start.EXPORT_UNUSED):
                 self._export(start, volumes, peer)
             elif start.mode in (start.IMPORT, start.IMPORT_OVERWRITE) and len(volumes) == 1:
-                self._import(volumes[0], peer, overwrite=start.mode == start.IMPORT_OVERWRITE, hold=start.hold)
+                self._import(start, volumes[0], peer)
             else:
                 raise ConfigError("the call must export volumes, or import exactly one")
 
@@ -157,7 +160,22 @@ class VolumeStreams:
                         peer.send(Frame(stdout=chunk))
                 peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
 
-    def _import(self, volume: PersistentVolume, peer: _BlockingPeer, *, overwrite: bool, hold: bool) -> None:
+    def _check_room_for_both(self, volume: PersistentVolume, size: int) -> None:
+        """Raise ConfigError if new data of this size would leave the trash no space for the old data."""
+        if volume.metadata.annotations.get(SIZE) == RESERVED:
+            size = provisioned.size_of(volume)
+        directory = provisioned.path_of(volume).parent
+        if (missing := size + self._trash.keep_free(directory) - shutil.disk_usage(directory).free) > 0:
+            command = shell_command("steer annotate pv {} {}=0 --overwrite", volume.name, PERIOD)
+            raise ConfigError(
+                f"the disk of {directory} needs {(missing >> 20) + 1} MiB more to keep the current data in the trash. "
+                f"Free that space, or let the restore erase the current data: run `{command}`, and repeat the restore"
+            )
+
+    def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:
+        overwrite, hold = start.mode == start.IMPORT_OVERWRITE, start.hold
+        if start.spare_bytes and provisioned.has_data(volume, self._notes):
+            self._check_room_for_both(volume, start.spare_bytes)
         is_assigned = volume.name in self._assignments.volumes
         restore = Restore(
             volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite, is_assigned=is_assigned

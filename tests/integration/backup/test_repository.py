@@ -97,7 +97,7 @@ def finish(repository: str) -> None:
 
 
 def test_a_backup_that_is_killed_in_its_last_step_is_not_truncated(restic: Restic) -> None:
-    assert run(partial(finish, restic.repository), target="kill-during at run restic #1").status == -9
+    assert run(partial(finish, restic.repository), target="kill-during at run restic #2").status == -9
     assert catalog.open_backup(restic, "latest").files == FILES
 
 
@@ -130,7 +130,7 @@ def test_a_backup_stays_readable_when_restic_changes_its_snapshot_ids(restic: Re
     assert is_readable(restic)
 
 
-def test_damage_fails_verification_and_a_lost_file_stops_pruning(restic: Restic) -> None:
+def test_damage_fails_verification_and_stops_pruning(restic: Restic) -> None:
     old = save(restic, 1)
     save(restic, 2, 200_000)
     pack = largest_pack(restic)
@@ -138,6 +138,8 @@ def test_damage_fails_verification_and_a_lost_file_stops_pruning(restic: Restic)
     with pack.open("r+b") as file:
         os.pwrite(file.fileno(), b"bit rot", 1000)
     assert "images.tar" in [damage.what for damage in catalog.verify(catalog.open_backup(restic, "latest"), PROGRESS)]
+    with pytest.raises(BackupError, match="No backup was deleted"):
+        pruning.prune(restic, 1, NOW, dry_run=False)
     pack.unlink()
     with pytest.raises(BackupError, match="No backup was deleted"):
         pruning.prune(restic, 1, NOW, dry_run=False)

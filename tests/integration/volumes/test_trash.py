@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path
@@ -281,7 +282,7 @@ async def test_a_namespace_keeps_its_share_until_the_disk_is_nearly_full(host: H
     await until(lambda: not host.names(), "running pods get the space")
 
 
-async def test_a_backup_makes_no_copy_that_would_cost_the_trash(host: Host, tmp_path: Path) -> None:
+async def test_a_backup_or_restore_makes_no_copy_that_would_cost_the_trash(host: Host, tmp_path: Path) -> None:
     transfers = test_transfer.Host(tmp_path)
     transfers.parent, transfers.notes = host.parent, host.notes
     transfers.streams = VolumeStreams(transfers.assignments, host.notes, "nowhere", host.trash)
@@ -290,3 +291,7 @@ async def test_a_backup_makes_no_copy_that_would_cost_the_trash(host: Host, tmp_
     host.leave_free(30)
     ready, *_ = await transfers.call(test_transfer.Start.EXPORT, source)
     assert "can spare" in ready.volumes_ready.live_reason
+    peer = test_transfer.Peer([])
+    start = test_transfer.Start(mode="IMPORT_OVERWRITE", volumes=[json.dumps(source).encode()], spare_bytes=10 * MIB)
+    await transfers.streams.serve(start, peer)
+    assert "to keep the current data in the trash" in peer.sent[-1].refused.message
