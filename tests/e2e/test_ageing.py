@@ -5,6 +5,7 @@ STEERSMAN_AGEING is the number of events, or their kinds separated by commas. Se
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import subprocess
@@ -27,17 +28,23 @@ LIMIT_S = float(os.environ.get("STEERSMAN_AGEING_LIMIT", PATIENCE_S))
 COUNT = int(EVENTS) if EVENTS.isdecimal() else len(EVENTS.split(","))
 
 
-def assert_heals(events: Events, number: int, limit_s: float) -> None:
+def start_probe(events: Events) -> subprocess.Popen[str]:
+    lab = events.lab
+    environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
+    environment |= faketime() | {
+        "FAKETIME_TIMESTAMP_FILE": str(events.correct_clock),
+        "STEERSMAN_CONFIG": f"{lab.config}.probe",
+        "PYTHONPATH": str(lab.topology.host_directory(lab.topology.hosts[0]) / "etc"),  # for sitecustomize
+    }
+    argv = lab.switch_argv(sys.executable, "-m", probe.__name__)
+    return subprocess.Popen(argv, env=environment, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+
+def assert_heals(process: subprocess.Popen[str], events: Events, number: int, limit_s: float) -> None:
     lab, began = events.lab, time.monotonic()
     members = [events.addresses[host] for host in lab.topology.controls]
-    arguments = map(str, (lab.topology.name, number, events.rollouts, limit_s, *members))
-    environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
-    environment |= faketime() | {"FAKETIME": f"+{events.age_s}", "STEERSMAN_CONFIG": f"{lab.config}.probe"}
-    environment["PYTHONPATH"] = str(lab.topology.host_directory(lab.topology.hosts[0]) / "etc")  # for sitecustomize
-    argv = lab.switch_argv(sys.executable, "-m", probe.__name__, *arguments)
-    done = subprocess.run(argv, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
-    if done.returncode:
-        pytest.fail(f"event {number} of seed {SEED}, logs in {lab.config.parent}: {done.stderr[-3000:]}", pytrace=False)
+    print(json.dumps([limit_s, lab.topology.name, number, events.rollouts, members]), file=process.stdin, flush=True)
+    assert process.stdout.readline() == "ok\n", f"event {number} of seed {SEED}: see stderr and {lab.config.parent}"
     print(f"    works after {time.monotonic() - began:.0f} s", flush=True)
 
 
@@ -48,8 +55,9 @@ def test_a_cluster_heals_after_every_event(tmp_path: Path) -> None:
     with raised("a", MEMBERS, 2, tmp_path, "--offline", pool, store="embedded") as lab:
         lab.apply(*probe.applications(lab.topology))
         events = Events(lab, draw)
-        assert_heals(events, 0, PATIENCE_S)
-        for number in range(1, COUNT + 1):
-            kind = draw.choice(KINDS) if EVENTS.isdecimal() else EVENTS.split(",")[number - 1]
-            print(f"{number} {kind}: {getattr(events, kind)()}", flush=True)
-            assert_heals(events, number, LIMIT_S)
+        with start_probe(events) as process:
+            assert_heals(process, events, 0, PATIENCE_S)
+            for number in range(1, COUNT + 1):
+                kind = draw.choice(KINDS) if EVENTS.isdecimal() else EVENTS.split(",")[number - 1]
+                print(f"{number} {kind}: {getattr(events, kind)()}", flush=True)
+                assert_heals(process, events, number, LIMIT_S)

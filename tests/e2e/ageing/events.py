@@ -34,6 +34,7 @@ class Events:
         self.lab, self.topology, self.draw = lab, cluster.load(lab.topology.name), draw
         self.addresses = {host: host.address for host in self.topology.hosts}
         self.age_s = 0  # how far the lab's correct time is ahead of the machine's
+        self.correct_clock = self.topology.directory / "clock"
         self.rollouts = 0
         self._suspended_s = 0
         environment = faketime() | {"FAKETIME_TIMESTAMP_FILE": faults.ETC / "clock", "PYTHONPATH": faults.ETC}
@@ -65,7 +66,7 @@ class Events:
 
     def clock_step(self) -> str:
         """All clocks change for good. A suspend skips the minutes during which members distrust the new time."""
-        step_s = max(-self.age_s, self.draw.choice((-1, 1)) * self.draw.choice((HOUR, 3 * DAY)))
+        step_s = self.draw.choice((-1, 1)) * self.draw.choice((HOUR, 3 * DAY))
         self.age_s += step_s
         self._set_clocks(self.topology.hosts)
         time.sleep(FAULT_S)
@@ -116,6 +117,7 @@ class Events:
         return (self.topology.host_directory(host) / "log" / f"{host.role}.log").read_text()
 
     def _set_clocks(self, victims: Iterable[Host], error_s: int = 0) -> None:
+        write_atomically(self.correct_clock, f"{self.age_s:+}\n")
         for host in victims:
             write_atomically(self._etc(host) / "clock", f"{self.age_s + error_s:+}\n")
             write_atomically(self._etc(host) / "suspended", str(self._suspended_s))

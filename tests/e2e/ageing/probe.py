@@ -1,6 +1,6 @@
 """Waits until everything that a user expects works. Runs on the lab's network, with the lab's fake time.
 
-python -m tests.e2e.ageing.probe LAB ROW ROLLOUT SECONDS MEMBER_ADDRESS...
+Each line of input is a JSON list of a time limit and the arguments of `Probe`. The process answers "ok", or exits.
 """
 
 from __future__ import annotations
@@ -135,5 +135,7 @@ class Probe:
 
 
 if __name__ == "__main__":
-    lab, row, rollout, seconds, *members = sys.argv[1:]
-    eventually(Probe(lab, int(row), int(rollout), members).check, "the cluster works", float(seconds), every=1.0)
+    for line in sys.stdin:
+        limit_s, *arguments = json.loads(line)
+        eventually(Probe(*arguments).check, "the cluster works", limit_s, every=1.0)
+        print("ok", flush=True)
