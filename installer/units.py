@@ -19,7 +19,7 @@ PODS_CGROUP: Final = "steersman.slice/steersman-pods.service"
 RESTRICTIONS: Final = steersman_servers.HOME / "control" / "member" / "restrictions.conf"  # labs apply them too
 HIDDEN_FROM_MEMBER: Final = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - by those restrictions
 FIRST_START_VARIABLE: Final = "STEERSMAN_MEMBERS"  # --initial-cluster or --join, from the file `first-start`
-ADDRESS_FLAGS: Final = ("--address", "--advertise-grpc", "--server", "-listen")  # suffixes
+ADDRESS_FLAGS: Final = ("--address", "--advertise-grpc", "-listen")  # suffixes
 
 _PLAIN = re.compile(r"[\w@%$+=:,./{}-]+", re.ASCII)
 

@@ -12,7 +12,9 @@ are authenticated as always.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import logging
+import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
@@ -24,12 +26,14 @@ import msgspec
 from steersman import _interfaces
 from steersman._files import open_atomically
 from steersman._interfaces import HostAddress
-from steersman_common.ipfamilies import canonical, family_of, host_of, host_port
+from steersman_common.ipfamilies import IPV4, canonical, family_of, host_of, host_port
 
 log = logging.getLogger("address")
 
 RECORD_FILE, HINTS_FILE = "address.json", "control-hosts.json"  # in the server's data directory
 POLL_S: Final = 1.0
+SETTLE_POLLS: Final = 4  # a change must last this long, so that a replugged cable moves nothing
+READ_EVERY_POLLS: Final = 20  # while the host has the address; reading a large cluster's routes takes milliseconds
 WARN_AFTER_POLLS, WARN_EVERY_POLLS = 8, 60  # the first is longer than an election or a member's restart
 EXIT_CODE: Final = 75  # EX_TEMPFAIL, so that every supervisor starts the server again
 FIND_MEMBERS: Final = "if the control hosts have new addresses, run `sudo steer cluster reconnect CONTROL_ADDRESS...`"
@@ -39,11 +43,16 @@ T = TypeVar("T")
 
 
 class Record(msgspec.Struct, frozen=True):
-    """The address in a server's flags, the one that the server uses, and the one that it used before."""
+    """The address in a server's flags, the one that the server uses, and the one that it used before.
+
+    `aliases` are the IPv4 addresses that the same interface has had for some time. They serve other purposes, so they
+    are no successors. IPv6 has none, because an old and a new prefix overlap for hours.
+    """
 
     configured: str
     current: HostAddress
     previous: str
+    aliases: frozenset[str] = frozenset()
 
 
 class Location:
@@ -57,17 +66,19 @@ class Location:
 
     def __init__(self, data_dir: Path, configured: str) -> None:
         self._data_dir, self.configured = data_dir, configured
-        self.hints = _load(data_dir / HINTS_FILE, tuple[str, ...]) or ()
+        self.hints = _hints(data_dir)
         self._saved = record = _load(data_dir / RECORD_FILE, Record)
         if record and configured not in (record.configured, record.current.ip):
             record = None  # the administrator has changed the flag
         addresses = _interfaces.read()
         found = _interfaces.find(canonical(configured), addresses)
         if record and not found:
-            found = _interfaces.successor(record.current, addresses)
+            found = _interfaces.successor(record.current, [own for own in addresses if own.ip not in record.aliases])
         self._record = record
         self.is_lost = record is not None and found is None
+        self._siblings: frozenset[str] = frozenset()
         if found:
+            self._siblings = frozenset(IPV4.select(own.ip for own in addresses if own.interface == found.interface))
             self.move_to(found)
 
     @property
@@ -87,11 +98,11 @@ class Location:
         return [other for other in dict.fromkeys((*map(self.relocated, known), *hinted)) if other not in known]
 
     def move_to(self, address: HostAddress) -> None:
-        last = self._record or Record(self.configured, address, self.configured)
+        last = self._record or Record(self.configured, address, self.configured, self._siblings)
         previous = last.previous if address.ip == last.current.ip else last.current.ip
         if address.interface == last.current.interface and last.current.is_uplink:
             address = msgspec.structs.replace(address, is_uplink=True)  # the route often goes before the address
-        self._record, self.is_lost = Record(self.configured, address, previous), False
+        self._record, self.is_lost = Record(self.configured, address, previous, last.aliases - {address.ip}), False
 
     def relocated(self, endpoint: str) -> str:
         """Return HOST or HOST:PORT with the current address, if it has a former address of this host."""
@@ -108,27 +119,42 @@ class Location:
         """Return an exit code when the server must restart. Until then, log how to repair a lost address or contact."""
         if self.address != self.configured:
             log.info("using the address %s, because this host no longer has %s", self.address, self.configured)
-        latest, troubled_polls = self, 0
-        while True:
+        latest, troubled_polls, changed_polls = self, 0, 0
+        for poll in itertools.count():
+            is_due = poll % READ_EVERY_POLLS == 0
             with suppress(OSError):  # a full disk is reported elsewhere
-                latest.save()
-            await asyncio.sleep(POLL_S)
-            with suppress(OSError):
-                latest = Location(self._data_dir, self.configured)
-            if reason := self._difference(latest):
-                log.warning("%s: exiting, to be started again", reason)
-                return EXIT_CODE
+                if is_due and not changed_polls:
+                    latest.save()
+                if is_due or changed_polls or troubled_polls or (self._record and not _can_bind(self.address)):
+                    latest = latest._read_again(note_aliases=is_due and not troubled_polls)
+            reason = self._difference(latest)
+            changed_polls = changed_polls + 1 if reason else 0
+            if changed_polls >= SETTLE_POLLS:
+                break
+            if (hints := _hints(self._data_dir)) not in ((), self.hints):
+                reason = f"the control hosts are now at {', '.join(hints)}"
+                break
             troubled_polls = troubled_polls + 1 if latest.is_lost or not is_connected() else 0
-            if troubled_polls % WARN_EVERY_POLLS != WARN_AFTER_POLLS:
-                continue
-            if latest.is_lost:
-                log.error("this host no longer has the address %s: %s", self.address, CHOOSE_ADDRESS)
-            else:
-                log.warning("no contact with the control plane's leader: %s on this host", FIND_MEMBERS)
+            if troubled_polls % WARN_EVERY_POLLS == WARN_AFTER_POLLS:
+                latest._log_repair()
+            await asyncio.sleep(POLL_S)
+        log.warning("%s: exiting, to be started again", reason)
+        return EXIT_CODE
+
+    def _read_again(self, *, note_aliases: bool) -> Location:
+        latest = Location(self._data_dir, self.configured)
+        if note_aliases and latest._record and latest.address == self.address:
+            lasting = (latest._siblings & self._siblings) - {latest.address}
+            latest._record = msgspec.structs.replace(latest._record, aliases=latest._record.aliases | lasting)
+        return latest
+
+    def _log_repair(self) -> None:
+        if self.is_lost:
+            log.error("this host no longer has the address %s: %s", self.address, CHOOSE_ADDRESS)
+        else:
+            log.warning("no contact with the control plane's leader: %s on this host", FIND_MEMBERS)
 
     def _difference(self, latest: Location) -> str:
-        if latest.hints and latest.hints != self.hints:
-            return f"the control hosts are now at {', '.join(latest.hints)}"
         if latest._record is None:  # nothing could be saved, or read
             return ""
         if latest.address != self.address:
@@ -147,6 +173,17 @@ def member_host(raft_listen: str, advertise_grpc: str) -> str:
 def save_hints(data_dir: Path, hosts: Sequence[str]) -> None:
     """Tell the server with this data directory where the control hosts are. Raises OSError."""
     _save(data_dir / HINTS_FILE, hosts)
+
+
+def _hints(data_dir: Path) -> tuple[str, ...]:
+    return _load(data_dir / HINTS_FILE, tuple[str, ...]) or ()
+
+
+def _can_bind(ip: str) -> bool:
+    with suppress(OSError), socket.socket(family_of(ip).socket_family, socket.SOCK_DGRAM) as probe:
+        probe.bind((ip, 0))
+        return True
+    return False
 
 
 def _save(path: Path, content: object) -> None:

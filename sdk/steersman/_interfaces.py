@@ -76,6 +76,8 @@ def _ipv4_addresses() -> Iterator[tuple[str, IPv4Interface]]:
             for offset in range(0, size, IFREQ_BYTES):
                 request = buffer[offset : offset + IFREQ_BYTES].tobytes()
                 label = request[:16].partition(b"\0")[0].decode(errors="replace")
+                if label.startswith(OWN_PREFIX):
+                    continue
                 with suppress(OSError):  # the address was removed just now
                     mask = socket.inet_ntoa(fcntl.ioctl(channel, SIOCGIFNETMASK, request)[20:24])
                     yield label.partition(":")[0], IPv4Interface((request[20:24], mask))

@@ -18,7 +18,8 @@ HOUR, DAY = 3600, 86400
 MAX_AGE_S = 5 * 365 * DAY  # no long suspends after this age, because an administrator must replace the CA in time
 FREEZE_S = 1.2  # processes read their fake clocks' files once a second
 FAULT_S = 4.0  # how long a clock stays wrong
-KINDS = ("suspend", "renewal", "clock_jump", "clock_step", "reboot", "new_address", "new_interface", "churn")
+POOL = [str(SEGMENT[number]) for number in range(11, 160)]
+KINDS = ("suspend", "renewal", "clock_jump", "clock_step", "reboot", "new_address", "swap", "new_interface", "churn")
 
 
 def faketime() -> dict[str, str]:
@@ -78,17 +79,24 @@ class Events:
         return _names(victims)
 
     def new_address(self) -> str:
-        victims, boots = self._one_or_all(), self.draw.random() < 0.3
-        controls = self.topology.controls
+        victims = self._one_or_all()
+        free = [address for address in POOL if address not in self.addresses.values()]
+        return self._move(dict(zip(victims, self.draw.sample(free, len(victims)), strict=True)))
+
+    def swap(self) -> str:
+        first, second = self.draw.sample(self.topology.hosts, 2)
+        return self._move({first: self.addresses[second], second: self.addresses[first]})
+
+    def _move(self, addresses: dict[Host, str]) -> str:
+        victims, boots, controls = list(addresses), self.draw.random() < 0.3, self.topology.controls
         stranded = [controls[0]] * (len(controls) > 1) + list(self.topology.workers)
         logs = {host: self._log(host) for host in stranded if set(controls) <= set(victims)}
-        for host in victims:
-            pool = (str(SEGMENT[number + (10 if host in controls else 100)]) for number in range(1, 60))
-            self.addresses[host] = self.draw.choice([free for free in pool if free not in self.addresses.values()])
-            if not boots:
-                self._assign(host)
+        self.addresses |= addresses
         if boots:
             self._reboot(victims)
+        else:
+            for host in victims:
+                self._assign(host)
         for host, earlier in logs.items():
             self._run_logged_command(host, len(earlier))
         moves = ", ".join(f"{host.name} to {self.addresses[host]}" for host in victims)

@@ -43,6 +43,8 @@ def assign(monkeypatch: pytest.MonkeyPatch) -> Assign:
         ("fd00::5/64 eth0", "fd01::9/64 eth0 temporary, fd01::5/64 eth0, 10.0.0.5/24 eth0", "fd01::5"),
         ("10.0.0.5/24 eth0 default", "172.17.0.1/16 docker0", None),
         ("10.0.0.5/24 eth0 default", "11.0.0.1/24 wwan0 default", None),
+        ("10.0.0.5/24 eth0, 10.0.0.9/24 eth0", "10.0.0.9/24 eth0", None),
+        ("10.0.0.5/24 eth0, 10.0.0.9/24 eth0", "10.0.0.9/24 eth0, 10.0.0.6/24 eth0", "10.0.0.6"),
         ("10.0.0.5/24 wg0", "192.168.1.6/24 eth0 default", None),
         ("10.0.0.5/24 eth0", "10.0.0.6/24 eth0, 10.0.0.7/24 eth0", None),
         ("10.0.0.5/24 eth0", "10.0.0.9/32 eth0", None),
