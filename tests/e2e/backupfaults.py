@@ -17,7 +17,7 @@ from steersman_cli.backup import catalog
 from steersman_cli.backup.restic import Restic
 from tests.e2e.labs import raised
 from tests.e2e.raised import Lab, eventually
-from tests.e2e.test_backup import repository_flags, start_database
+from tests.e2e.test_backup import database, repository_flags, scale, start_database
 from tests.interruptions import Result, Scenario, interrupt_each_step, run
 
 
@@ -136,6 +136,32 @@ def test_a_restore_never_overwrites_the_trash(lab: Lab, namespace: str, tmp_path
     lab.steer("delete", "-n", namespace, "pvc/data-db-0")
     lab.steer(*restore)
     assert lab.client.get("trashedvolumes", volume)
+
+
+def test_pruning_keeps_the_last_copy_of_a_claim_that_came_back(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    volume, flags = start_database(lab, namespace), repository_flags(tmp_path)
+    lab.steer("backup", "create", *flags)
+    lab.steer("delete", "-n", namespace, "statefulset/db", "pvc/data-db-0")
+    eventually(lambda: volume not in str(lab.client.list("pv").items), "the volume is in the trash")
+    lab.steer("backup", "create", *flags)
+    assert "deleted" in lab.steer("backup", "prune", "--keep=1", "--dry-run", *flags)
+    lab.steer("volume", "restore", volume)
+    assert lab.steer("backup", "prune", "--keep=1", *flags) == ""
+
+
+def test_many_volumes_of_one_node_are_overwritten_together(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    document, flags, names = database(), repository_flags(tmp_path), [f"v{number}" for number in range(39)]
+    templates, (container,) = (
+        document["spec"]["volumeClaimTemplates"],
+        document["spec"]["template"]["spec"]["containers"],
+    )
+    templates += [templates[0] | {"metadata": {"name": name}} for name in names]
+    container["volumeMounts"] += [{"name": name, "mountPath": f"/{name}"} for name in names]
+    lab.apply(document, namespace=namespace)
+    lab.wait_count(namespace, "", 1)
+    scale(lab, namespace, 0)
+    lab.steer("backup", "create", *flags)
+    assert lab.steer("backup", "restore", "-n", namespace, "--overwrite", *flags).count("data of claim") == 40
 
 
 def test_the_data_of_a_lost_node_comes_from_the_last_backup_that_has_it(

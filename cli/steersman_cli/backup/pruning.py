@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from steersman.clock import rfc3339
@@ -16,6 +16,7 @@ from steersman_common.volumedata import awaited_backup
 
 ABANDONED_AFTER: Final = dt.timedelta(days=2)  # a younger backup without a manifest may still be running
 MAX_CLOCK_SKEW: Final = dt.timedelta(hours=1)
+MAX_AWAITED: Final = 3  # backups that one namespace's unfinished restores keep; its users can write that annotation
 FORGET_BATCH: Final = 400  # maximum number of snapshots in one `restic forget` command
 
 
@@ -27,7 +28,7 @@ def expired(
     Each cluster keeps its newest `keep` complete backups, and all backups since the oldest of them. Failed backups and
     backups dated in the future do not count towards `keep`, so they cannot displace good backups.
     """
-    kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set(_superseded(restic_snapshots, backups, keep))
+    kept, oldest_kept, expired_ids = Counter[tuple[str, str]](), {}, set()
     for backup in reversed(backups):
         cluster = (backup.cluster, backup.cluster_uid)
         if kept[cluster] == keep:
@@ -61,20 +62,22 @@ def _contents(restic_snapshots: Sequence[Document]) -> dict[str, set[str]]:
     return contents
 
 
-def _superseded(restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int) -> Iterator[str]:
-    """The partial backups whose contents are all in `keep` newer partial backups.
+def superseded(
+    restic_snapshots: Sequence[Document], backups: Sequence[Summary], keep: int, volumes: Iterable[str]
+) -> Iterator[str]:
+    """A cluster's partial backups whose copies of the existing `volumes` are all in `keep` newer partial backups.
 
     Otherwise one claim that always fails would fill the repository.
     """
-    contents = _contents(restic_snapshots)
+    contents, existing = _contents(restic_snapshots), {f"{name}.tar" for name in volumes}
     tagged = {snapshot["id"] for snapshot in restic_snapshots if catalog.LACKS_ONLY_VOLUMES in snapshot["tags"]}
-    newer = defaultdict[tuple[str, str], list[set[str]]](list)
+    copies = Counter[str]()
     for backup in reversed(backups):
         if backup.status == PARTIAL and backup.snapshot in tagged:
-            of_cluster = newer[backup.cluster, backup.cluster_uid]
-            if sum(contents[backup.id] <= other for other in of_cluster) >= keep:
+            archives = {catalog.CLUSTER_FILE, *(contents[backup.id] & existing)}
+            if all(copies[archive] >= keep for archive in archives):
                 yield backup.id
-            of_cluster.append(contents[backup.id])
+            copies.update(archives)
 
 
 def last_copies(
@@ -82,13 +85,17 @@ def last_copies(
 ) -> dict[str, str]:
     """Return the IDs of the backups that a cluster's claims need, each with the reason."""
     contents, needed = _contents(restic_snapshots), {}
+    awaited_by = defaultdict[str, set[str]](set)  # by namespace
     for claim in claims:
         key = claim_key(claim)
         # A claim that was restored or created again has another volume than in its last backup.
         names = (f"{claim['spec'].get('volumeName')}.tar", key)
         if newest := next((b.id for name in names for b in reversed(backups) if name in contents[b.id]), None):
             needed[newest] = f"it has the last copy of claim {key}"
-        if awaited := awaited_backup(claim):
+        if (awaited := awaited_backup(claim)) and len(
+            pinned := awaited_by[claim["metadata"]["namespace"]]
+        ) < MAX_AWAITED:
+            pinned.add(awaited)
             needed[awaited] = f"claim {key} is being restored from it"
     return needed
 
@@ -130,8 +137,14 @@ def prune(
     for backup in backups:
         if backup.status != DAMAGED:
             clusters[backup.cluster, backup.cluster_uid].append(backup)
-    for (_, uid), intact in clusters.items() if doomed else ():
-        saved = of_kind(catalog.open_listed(restic, intact[-1], restic_snapshots).objects, "PersistentVolumeClaim")
+    for (_, uid), intact in clusters.items():
+        if len(intact) <= keep:
+            continue
+        objects = catalog.open_listed(restic, intact[-1], restic_snapshots).objects
+        volumes = [volume["metadata"]["name"] for volume in of_kind(objects, "PersistentVolume")]
+        for backup_id in superseded(restic_snapshots, intact, keep, volumes):
+            doomed[backup_id] = list(catalog.archives_of(restic_snapshots, backup_id).values())
+        saved = of_kind(objects, "PersistentVolumeClaim")
         for backup_id, reason in last_copies(restic_snapshots, intact, [*saved, *(claims or {}).get(uid, ())]).items():
             if doomed.pop(backup_id, None):
                 restic.warn(f"backup {backup_id} is kept, because {reason}")

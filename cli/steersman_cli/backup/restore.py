@@ -3,9 +3,6 @@
 Objects and images that exist are never changed. Volume data that exists is replaced only with `overwrite`. So every
 restore can be repeated, and then continues where it failed. A claim that keeps other data than the saved data (see
 `volumedata`) is reported as failed. The volumes of a namespace are overwritten only once all their new data is unpacked.
-
-An item that a partial backup failed to save is restored from the newest older backup that has it. If there is no such
-backup, or the user named the backup or asked to overwrite data, the item is reported as failed.
 """
 
 from __future__ import annotations
@@ -15,7 +12,6 @@ import difflib
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager, suppress
-from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
@@ -31,6 +27,7 @@ from steersman_cli.backup.claims import OtherDataError, VolumeRestorer
 from steersman_cli.backup.copies import NamespaceCopy
 from steersman_cli.backup.restic import BackupError
 from steersman_cli.backup.selection import NO_DATA_YET, claim_key, is_opted_out, label, of_kind
+from steersman_cli.backup.sources import CLAIM_KIND, Sources, UnsavedError, claim_label
 from steersman_cli.backup.writer import ObjectWriter
 from steersman_cli.images.cluster_registry import ClusterRegistry
 from steersman_cli.volumes import recovery, replacement, verification
@@ -47,14 +44,9 @@ from steersman_common.volumedata import awaited_backup, belongs_to, is_provision
 
 Document = dict[str, Any]
 
-CLAIM_KIND: Final = "PersistentVolumeClaim"
 UNSAVED_KIND: Final = re.compile(r"the \S+ of \S+")  # matches a manifest's failure to save a whole kind
 OVERWRITE_ADVICE: Final = "To replace the data, stop its pods and add --overwrite"
 MAX_NAMES: Final = 20  # the most names that an error message lists
-
-
-class UnsavedError(BackupError):
-    """The backup failed to save a volume, and no other backup is used for it."""
 
 
 class Outcome(msgspec.Struct):
@@ -95,6 +87,7 @@ class Restorer:
         self._volumes = volumes
         self._client, self._backup, self._progress = volumes.client, volumes.backup, volumes.progress
         self._registry = registry
+        self._sources = Sources(volumes)
         self._objects = self._backup.objects
         self._outcome = Outcome(self._backup.manifest.id)
         self._writer = ObjectWriter(self._client, self._progress.warn)
@@ -118,28 +111,6 @@ class Restorer:
         with self._attempt("the images"):
             for name in images.restore(self._registry, self._backup, target, self._progress):
                 self._outcome.restored.append(f"image {name}")
-
-    async def _source(self, volume: str, what: str) -> tuple[VolumeRestorer, SavedVolume] | None:
-        """Find a volume's data in this backup or, if saving it failed, in an older backup.
-
-        Returns None if the backup did not try to save the volume. Raises BackupError.
-        """
-        manifest = self._backup.manifest
-        if saved := manifest.volume(volume):
-            return self._volumes, saved
-        failure = next((entry for entry in manifest.failed if entry.what == what), None)
-        if failure is None:
-            return None
-        candidates = (backup for backup in self._backup.older(f"{volume}.tar") if backup.manifest.volume(volume))
-        older = await asyncio.to_thread(next, candidates, None)
-        problem = f"backup {manifest.id} failed to save {what} ({failure.reason})"
-        if older is None or (saved := older.manifest.volume(volume)) is None:
-            raise UnsavedError(f"{problem}, and no older backup has its data")
-        if not self._backup.is_default or self._volumes.overwrite:
-            flag = f"--claim {saved.claim}" if saved.claim else "--all"
-            raise UnsavedError(f"{problem}. An older backup has it: steer backup restore {older.manifest.id} {flag}")
-        self._progress.warn(f"using the older backup {older.manifest.id}, made at {older.manifest.time}, for {what}")
-        return replace(self._volumes, backup=older), saved
 
     async def everything(self) -> Outcome:
         """Restore the images, and the data of all PersistentVolumes that exist in the cluster."""
@@ -169,7 +140,7 @@ class Restorer:
         for claim in await self._client.list(recovery.CLAIMS, ""):
             if awaited_backup(claim) and claim["spec"].get("volumeName") not in current:
                 reason = "an earlier restore of it has not finished: repeat that restore, or delete the claim"
-                self._outcome.failed.append(Omission(_claim_label(claim), reason))
+                self._outcome.failed.append(Omission(claim_label(claim), reason))
         return self._outcome
 
     async def _prepare(self, stack: AsyncExitStack, targets: Sequence[tuple[str, str, Document]]) -> bool:
@@ -181,11 +152,14 @@ class Restorer:
             return True
         try:
             pairs = [
-                (source[1], target) for name, what, target in targets if (source := await self._source(name, what))
+                (source[1], target)
+                for name, what, target in targets
+                if (source := await self._sources.of_volume(name, what))
             ]
             await stack.enter_async_context(self._volumes.prepared(pairs))
         except (ApiError, BackupError, VolumeError, OSError) as error:
-            reason = f"{error.message if isinstance(error, ApiError) else error}. None of their data was replaced"
+            reason = f"{error.message if isinstance(error, ApiError) else error}. No data was replaced"
+            reason += ". To restore these claims one by one, use --claim" if len(targets) > 1 else ""
             self._outcome.failed.append(Omission(", ".join(what for _, what, _ in targets), reason))
             return False
         return True
@@ -193,7 +167,7 @@ class Restorer:
     async def _volume_of_cluster(self, volume: Volume) -> None:
         subject, manifest = label(volume.name, volume.claim), self._backup.manifest
         with self._attempt(subject):
-            if source := await self._source(volume.name, subject):
+            if source := await self._sources.of_volume(volume.name, subject):
                 volumes, saved = source
                 node = await volumes.into_volume(saved, volume.document)
                 namespace, _, name = volume.claim.partition("/")
@@ -211,10 +185,10 @@ class Restorer:
         """Restore the data of one claim, into a claim that is named `into` ("name" or "namespace/name")."""
         key, manifest = f"{namespace}/{name}", self._backup.manifest
         await self._warn_of_newer_data(namespace, name)
-        document = self._saved_claims(namespace).get(name)
-        source = await self._claim_source(document) if document else None
-        if source is None and (released := self._released_claim(namespace, name)):
-            document, source = released, await self._claim_source(released)
+        document = self._sources.claims(namespace).get(name)
+        source = await self._sources.of_claim(document) if document else None
+        if source is None and (released := self._sources.released_claim(namespace, name)):
+            document, source = released, await self._sources.of_claim(released)
             self._progress.warn(
                 f"using the volume {released['spec']['volumeName']}, whose claim was deleted before the backup"
             )
@@ -223,7 +197,7 @@ class Restorer:
             claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
             raise BackupError(
                 f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
-                f"{self._other_backup(key)}"
+                f"{self._sources.other_backup(key)}"
             )
         into_namespace, _, into_name = (into or name).rpartition("/")
         into_namespace = into_namespace or namespace
@@ -257,45 +231,6 @@ class Restorer:
                         f"`steer volume restore {volume.name} --claim {name}-newer -n {namespace}`"
                     )
 
-    async def _claim_source(self, claim: Document) -> tuple[VolumeRestorer, SavedVolume] | None:
-        volume, awaited = claim["spec"].get("volumeName"), awaited_backup(claim)
-        if awaited and not self._backup.manifest.volume(volume):
-            return await self._awaited_source(claim_key(claim), awaited)
-        return await self._source(volume, _claim_label(claim)) if volume else None
-
-    async def _awaited_source(self, key: str, awaited: str) -> tuple[VolumeRestorer, SavedVolume]:
-        """Find the data of a claim that was itself being restored when this backup was made. Raises BackupError."""
-        if self._backup.is_default and not self._volumes.overwrite:
-            candidates = (
-                backup for backup in self._backup.older(catalog.CLUSTER_FILE) if backup.manifest.id == awaited
-            )
-            older = await asyncio.to_thread(next, candidates, None)
-            if older and len(saved := [volume for volume in older.manifest.volumes if volume.claim == key]) == 1:
-                self._progress.warn(f"using the older backup {awaited}, made at {older.manifest.time}, for claim {key}")
-                return replace(self._volumes, backup=older), saved[0]
-        raise UnsavedError(
-            f"claim {key} was still being restored when backup {self._backup.manifest.id} was made{self._other_backup(key)}"
-        )
-
-    def _released(self, namespace: str) -> list[SavedVolume]:
-        """The saved volumes whose claim in a namespace had been deleted."""
-        bound = {claim["spec"].get("volumeName") for claim in self._saved_claims(namespace).values()}
-        return [v for v in self._backup.manifest.volumes if v.claim.startswith(f"{namespace}/") and v.name not in bound]
-
-    def _released_claim(self, namespace: str, name: str) -> Document | None:
-        """Build a claim for the released volume that has this name, or whose claim had it. Raises BackupError."""
-        matches = [saved for saved in self._released(namespace) if name in (saved.name, saved.claim.partition("/")[2])]
-        if len(matches) > 1:
-            choices = " or ".join(f"{namespace}/{saved.name}" for saved in matches)
-            raise BackupError(f"the backup has several released volumes of that claim: give {choices} to --claim")
-        if not matches:
-            return None
-        spec = self._backup.document_of(matches[0])["spec"]
-        request = {key: spec.get(key, "") for key in ("accessModes", "storageClassName", "volumeMode")}
-        request |= {"volumeName": matches[0].name, "resources": {"requests": spec["capacity"]}}
-        metadata = {"name": name, "namespace": namespace, "uid": ""}
-        return {"apiVersion": "v1", "kind": CLAIM_KIND, "metadata": metadata, "spec": request}
-
     async def _create_claim(self, claim: Document, volumes: VolumeRestorer, saved: SavedVolume) -> None:
         if (current := await self._writer.current(claim)) is None:
             await self._writer.create(merge_patch(claim, await volumes.reservation(saved)))
@@ -303,31 +238,6 @@ class Restorer:
             raise BackupError(
                 f"the claim {claim['metadata']['name']} is being deleted: wait until it is gone, or use --into"
             )
-
-    def _other_backup(self, claim: str) -> str:
-        """Return a hint for an error message that names the newest backup with this claim, or ""."""
-        restic = self._backup.restic
-        tags = {tag for snapshot in restic.snapshots(f"claim={claim}") for tag in snapshot["tags"]}
-        candidates = [
-            backup.id
-            for backup in catalog.summaries(restic.snapshots(catalog.TAG))
-            if f"backup={backup.id}" in tags and backup.cluster == self._backup.manifest.cluster
-        ]
-        if not candidates:
-            return ""
-        return f". The newest backup with that claim is {candidates[-1]}: steer backup restore {candidates[-1]} --claim {claim}"
-
-    def _older_backups(self) -> str:
-        """Return a hint for an error message if the cluster has older backups, or ""."""
-        manifest = self._backup.manifest
-        backups = catalog.summaries(self._backup.restic.snapshots(catalog.TAG))
-        if any(backup.cluster == manifest.cluster and backup.time < manifest.time for backup in backups):
-            return ". If the namespace was deleted before this backup, choose an older one from `steer backup list`"
-        return ""
-
-    def _saved_claims(self, namespace: str) -> dict[str, Document]:
-        claims = of_kind(self._objects, CLAIM_KIND)
-        return {claim["metadata"]["name"]: claim for claim in claims if claim["metadata"]["namespace"] == namespace}
 
     async def namespace(self, name: str, into: str) -> Outcome:
         """Restore a namespace's images, then its claims with their data, then its other objects."""
@@ -337,7 +247,7 @@ class Restorer:
             names = _names([document["metadata"]["name"] for document in of_kind(self._objects, "Namespace")], name)
             raise BackupError(
                 f'backup {self._backup.manifest.id} has no namespace "{name}". Namespaces in this backup: {names}'
-                f"{self._older_backups()}"
+                f"{self._sources.older_backups()}"
             )
         into = into or name
         existing = await recovery.get_or_none(self._client, "namespaces", into)
@@ -401,33 +311,33 @@ class Restorer:
 
     async def _claims_of_namespace(self, namespace: str, claims: Sequence[Document]) -> bool:
         """Restore the claims that were saved in a namespace. Returns whether pods may start."""
-        for saved in self._released(namespace):
+        for saved in self._sources.released(namespace):
             command = shell_command(
                 "steer backup restore {} --claim {}/{}", self._backup.manifest.id, namespace, saved.name
             )
             self._progress.warn(
                 f"the backup also has the data of the deleted claim {saved.claim}. To get it, run `{command}`"
             )
-        originals, targets = self._saved_claims(namespace), []
+        originals, targets = self._sources.claims(namespace), []
         pairs = [(claim, originals[claim["metadata"]["name"]]) for claim in claims]
         for claim, original in pairs if self._volumes.overwrite else ():
             current, volume = await verification.claim_and_volume(self._client, *claim_key(claim).split("/"))
             if current and "deletionTimestamp" in current["metadata"]:
-                raise BackupError(f"the {_claim_label(claim)} is being deleted: wait until it is gone, or use --into")
+                raise BackupError(f"the {claim_label(claim)} is being deleted: wait until it is gone, or use --into")
             if current and volume and belongs_to(volume, current):
-                targets.append((original["spec"].get("volumeName", ""), _claim_label(original), volume))
+                targets.append((original["spec"].get("volumeName", ""), claim_label(original), volume))
         # Claims without a volume come first, so that their failure leaves the existing data as it is.
         existing = {what for _, what, _ in targets}
-        if not all([await self._claim_of_namespace(*pair) for pair in pairs if _claim_label(pair[1]) not in existing]):
+        if not all([await self._claim_of_namespace(*pair) for pair in pairs if claim_label(pair[1]) not in existing]):
             return False
         async with AsyncExitStack() as stack:
             return await self._prepare(stack, targets) and all(
-                [await self._claim_of_namespace(*pair) for pair in pairs if _claim_label(pair[1]) in existing]
+                [await self._claim_of_namespace(*pair) for pair in pairs if claim_label(pair[1]) in existing]
             )
 
     async def _claim_of_namespace(self, claim: Document, original: Document) -> bool:
         """Restore a claim and its data. Returns whether pods may start."""
-        subject, failures = _claim_label(claim), len(self._outcome.failed)
+        subject, failures = claim_label(claim), len(self._outcome.failed)
         with self._attempt(subject):
             try:
                 await self._fill_claim(claim, original)
@@ -444,7 +354,7 @@ class Restorer:
 
     async def _fill_claim(self, claim: Document, original: Document) -> None:
         namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
-        if source := await self._claim_source(original):
+        if source := await self._sources.of_claim(original):
             volumes, saved = source
             await self._create_claim(claim, volumes, saved)
             node = await volumes.into_claim(saved, namespace, name)
@@ -452,7 +362,7 @@ class Restorer:
             return
         was_empty = (
             not original["spec"].get("volumeName")
-            or Omission(_claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped
+            or Omission(claim_label(original), NO_DATA_YET) in self._backup.manifest.skipped
         )
         created = await self._writer.create(merge_patch(claim, {"spec": {"volumeName": None}}) if was_empty else claim)
         current, volume = await verification.claim_and_volume(self._client, namespace, name)
@@ -479,10 +389,6 @@ class Restorer:
             documents, owners, lambda document: self._attempt(objects.display_name(document)), with_status=with_status
         ):
             (self._outcome.restored if created else self._outcome.unchanged).append(objects.display_name(document))
-
-
-def _claim_label(claim: Document) -> str:
-    return label("", claim_key(claim))
 
 
 def _by_uid(documents: Sequence[Document]) -> dict[str, Document]:

@@ -169,7 +169,8 @@ class VolumeStreams:
             command = shell_command("steer annotate pv {} {}=0 --overwrite", volume.name, PERIOD)
             raise ConfigError(
                 f"the disk of {directory} needs {(missing >> 20) + 1} MiB more to keep the current data in the trash. "
-                f"Free that space, or let the restore erase the current data: run `{command}`, and repeat the restore"
+                f"Free that space, or let the restore erase the current data: run `{command}`, repeat the restore, "
+                "and remove that annotation"
             )
 
     def _import(self, start: pb.VolumesStart, volume: PersistentVolume, peer: _BlockingPeer) -> None:

@@ -74,7 +74,10 @@ def test_the_latest_backup_is_a_finished_one_and_is_not_guessed_among_clusters()
 
 def test_a_claim_that_always_fails_does_not_fill_the_repository() -> None:
     partial = [backup(day, "Partial", "prod", saved, catalog.LACKS_ONLY_VOLUMES) for day, saved in enumerate("abbb", 2)]
-    assert expired(2, backup(1), *partial) == {"3-prod", "3-prod-volume"}
+    stored = [snapshot for snapshots in (backup(1), *partial) for snapshot in snapshots]
+    for existing, days in (("ab", "3"), ("b", "32")):
+        doomed = pruning.superseded(stored, catalog.summaries(stored), 2, existing)
+        assert list(doomed) == [f"2026010{day}-000000-prod" for day in days]
 
 
 @pytest.mark.parametrize(("volume", "day"), [("pvc-1", 1), ("pvc-unsaved", 2)])
