@@ -198,14 +198,20 @@ class PodNetwork:
         try:
             # Policies come first, before the pod can send or receive anything.
             await self._publish(lambda rules: rules.for_pod(pod_uid, addresses))
-            source_rules = asyncio.create_task(self._check_sources())  # in another thread than the link
-            await running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay))
+            link_error, rules_error = await asyncio.gather(  # these use different threads
+                running.links_thread.run(running.links.attach, attachment, self._links.pod_gateway(running.underlay)),
+                self._check_sources(),
+                return_exceptions=True,
+            )
+            if link_error:
+                raise link_error
         except NetworkError:
             if self._links.attachments.get(name) is attachment:
                 del self._links.attachments[name]
                 await self._forget(pod_uid)
             raise
-        await source_rules  # if this fails, no container starts, and the next attempt writes all rules
+        if rules_error:  # no container starts, and the next attempt writes all rules
+            raise rules_error
         if host_ports := [port for port in ports if port.host_port]:
             await self._publish(lambda rules: rules.for_host_ports(pod_uid, addresses, host_ports))
         metrics.ATTACH_SECONDS.observe(self._clock.monotonic() - began)

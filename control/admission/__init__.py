@@ -22,6 +22,7 @@ from control.admission import (
     defaulttolerations,
     externalips,
     foreignsettings,
+    imagequota,
     ingressannotations,
     limitranger,
     namespacelifecycle,
@@ -82,6 +83,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     ingressannotations.validate,
     tracecollectors.validate,
     proxysettings.validate,
+    imagequota.validate,
     trasheddata.validate,
     trashperiod.validate,
     foreignsettings.validate,
@@ -109,6 +111,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     foreignsettings.admit: frozenset((("storageclasses", "storage.k8s.io"),)),
     externalips.validate: frozenset((("services", ""),)),
     tracecollectors.validate: frozenset((("services", ""),)),
+    imagequota.validate: frozenset((("namespaces", ""),)),
     proxysettings.validate: frozenset((("namespaces", ""), ("configmaps", ""))),
     trasheddata.validate: frozenset((("persistentvolumes", ""),)),
     trashperiod.validate: frozenset(

@@ -13,8 +13,7 @@ from typing import Final
 from control.images.contents import RegistryFullError
 from control.images.scopes import CLUSTER, Scope
 from control.images.service import ImageRegistry
-from steersman import quantity
-from steersman_common.images.namespaces import DEFAULT_QUOTA, QUOTA
+from steersman_common.images.namespaces import DEFAULT_QUOTA, QUOTA, parse_quota
 from steersman_common.shell import shell_command
 
 MAX_UPLOADS: Final = 200  # unfinished uploads of one namespace; each holds a file descriptor
@@ -66,12 +65,7 @@ class Quotas:
         for holder, key in ((namespace, QUOTA), ("kube-system", DEFAULT_QUOTA)):
             if text := self._annotations(holder).get(key):
                 try:
-                    if text.endswith("%"):
-                        return int(text[:-1]) * await self._registry.contents.capacity() // 100
-                    return quantity.units(text)
-                except (ValueError, ArithmeticError):
-                    raise RegistryFullError(
-                        f'the annotation {key} of namespace "{holder}" is invalid: an administrator must set it to a '
-                        "size such as 5Gi, or a percentage such as 25%"
-                    ) from None
+                    return parse_quota(text, await self._registry.contents.capacity())
+                except ValueError as error:  # an older member accepted it
+                    raise RegistryFullError(f'annotation {key} of namespace "{holder}" {error}') from None
         return None

@@ -10,9 +10,11 @@ namespaces. Every other name is cluster-wide.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from steersman import quantity
 from steersman._skew import needs_upgrade
 from steersman_common.images.reference import ImageNameError, Reference, parse
 
@@ -66,3 +68,11 @@ def unqualified(name: Reference) -> Reference:
 def plain(name: str) -> str:
     """Strip the namespace from a qualified image name, for display. Return any other text unchanged."""
     return str(unqualified(parse(name))) if f"{SUFFIX}/" in name else name
+
+
+def parse_quota(text: str, capacity: int) -> int:
+    """Return a quota in bytes, for a registry of this capacity. Raises ValueError."""
+    with suppress(ValueError, ArithmeticError):
+        if not text.startswith("-"):
+            return int(text[:-1]) * capacity // 100 if text.endswith("%") else quantity.units(text)
+    raise ValueError("must be a size such as 5Gi, or a percentage such as 25%")

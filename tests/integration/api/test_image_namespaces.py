@@ -185,8 +185,9 @@ def test_a_role_for_paths_reaches_only_the_cluster_wide_images_that_it_names(thr
 
 def test_a_team_cannot_exceed_its_quota_with_images_or_with_uploads_of_undeclared_size(three, teams):
     ours, theirs, _ = teams
-    limited = {"metadata": {"name": ours, "annotations": {"steersman.io/image-quota": "250k"}}}
-    assert send(three, "admin", "PUT", f"/api/v1/namespaces/{ours}", limited)[0] == 200
+    for quota, status in (("5GB", 403), ("250k", 200)):
+        limited = {"metadata": {"name": ours, "annotations": {"steersman.io/image-quota": quota}}}
+        assert send(three, "admin", "PUT", f"/api/v1/namespaces/{ours}", limited)[0] == status
     base, first, second = (noisy_image(f"{ours} {number}", 150_000) for number in range(3))
     with registry(three, "admin") as admin, registry(three, "alice", namespace=ours) as alice:
         push(admin, parse(f"base:{ours}"), base)

@@ -3,6 +3,7 @@
   ansible.builtin.command:
     cmd: "{{ steersman_tools }}/steer-control pki init --dir {{ steersman_secrets | quote }}/pki"
     creates: "{{ steersman_ca }}"
+  register: common_new_ca
   delegate_to: localhost
   become: false
   run_once: true

@@ -28,7 +28,7 @@
     silent: >-
       {{ control_other_nodes.results | default([]) | rejectattr('skip_reason', 'defined') | rejectattr('stat', 'defined')
       | map(attribute='item') | list }}
-  when: control_founding | bool
+  when: control_founding | bool and not common_new_ca.changed | default(false) # in a first run, they may not exist yet
   run_once: true
 
 - name: Install the autoscaler's Prometheus queries
