@@ -136,7 +136,7 @@ class Location:
                 break
             troubled_polls = troubled_polls + 1 if latest.is_lost or not is_connected() else 0
             if troubled_polls % WARN_EVERY_POLLS == WARN_AFTER_POLLS:
-                latest._log_repair()
+                self._log_repair(is_lost=latest.is_lost)
             await asyncio.sleep(POLL_S)
         log.warning("%s: exiting, to be started again", reason)
         return EXIT_CODE
@@ -148,8 +148,8 @@ class Location:
             latest._record = msgspec.structs.replace(latest._record, aliases=latest._record.aliases | lasting)
         return latest
 
-    def _log_repair(self) -> None:
-        if self.is_lost:
+    def _log_repair(self, *, is_lost: bool) -> None:
+        if is_lost:
             log.error("this host no longer has the address %s: %s", self.address, CHOOSE_ADDRESS)
         else:
             log.warning("no contact with the control plane's leader: %s on this host", FIND_MEMBERS)
