@@ -20,9 +20,8 @@ from functools import partial
 from typing import Any, Final
 
 from steersman.deprecation import renamed_names
-from steersman_cli.compose import _binds, _colocation, _pods, networking, scheduling
+from steersman_cli.compose import _binds, _claims, _colocation, _pods, networking, scheduling
 from steersman_cli.compose._claims import PROJECT as PROJECT  # noqa: PLC0414 - a released name here
-from steersman_cli.compose._claims import Claims
 from steersman_cli.compose.containers import container, seconds
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import Project, ProjectError
@@ -144,7 +143,7 @@ def convert(
     namespace: str = "",
     built: dict[str, str] | None = None,
     claims: Mapping[str, str] | None = None,
-    known: Claims | None = None,
+    known: _claims.Claims | None = None,
 ) -> Conversion:
     """Convert a project to Kubernetes objects. Nothing is changed on this machine.
 
@@ -164,7 +163,7 @@ def convert(
     namespace, claims = namespace or object_name(project.name), claims or {}
     labelled = partial(_project_object, project.name, namespace)
     directory = project.files[0].absolute().parent if project.files else None
-    known = known or Claims(project.name)
+    known = known or _claims.Claims(project.name)
     storage = Storage(project.document, labelled, local=local, directory=directory, existing=claims, known=known)
     storage.claims()
     storage.files()
@@ -172,7 +171,7 @@ def convert(
     notes = {name: Notes(name) for name in project.services}
     mounted = {name: storage.of_service(name, service, notes[name]) for name, service in project.services.items()}
     # The claims of each service, including the services of inactive profiles.
-    used = [_claims(pod) & persistent for pod in mounted.values()] + [
+    used = [_mounted_claims(pod) & persistent for pod in mounted.values()] + [
         {
             storage.claim_of(mount["source"])
             for mount in service.get("volumes") or ()
@@ -187,7 +186,9 @@ def convert(
         notes[name].unknown(service, _SUPPORTED_KEYS)
         notes[name].unknown(service.get("build") or {}, _BUILD_KEYS, "build")
         networking.check_service(service, notes[name], local=local)
-        for number, claim in enumerate(_colocation.companions(_claims(mounted[name]) & persistent, used, claims)):
+        for number, claim in enumerate(
+            _colocation.companions(_mounted_claims(mounted[name]) & persistent, used, claims)
+        ):
             volume = f"same-node-{number}"
             mounted[name].volumes[volume] = {"name": volume, "persistentVolumeClaim": {"claimName": claim}}
         template = _pod(project, name, mounted[name], notes[name], local=local)
@@ -210,7 +211,11 @@ def convert(
         tuple(dict.fromkeys((*(note for part in all_notes for note in part.found), *unsupported))),
         tuple(dict.fromkeys(note for part in all_notes for note in part.changed)),
         {name: pod.sources for name, pod in mounted.items()},
-        {name: conflict for name, pod in mounted.items() if (conflict := _colocation.conflict(_claims(pod), claims))},
+        {
+            name: conflict
+            for name, pod in mounted.items()
+            if (conflict := _colocation.conflict(_mounted_claims(pod), claims))
+        },
     )
 
 
@@ -259,7 +264,7 @@ def _network_notes(project: Project) -> Iterable[Notes]:
         yield notes
 
 
-def _claims(pod: PodStorage) -> set[str]:
+def _mounted_claims(pod: PodStorage) -> set[str]:
     return {
         volume["persistentVolumeClaim"]["claimName"]
         for volume in pod.volumes.values()

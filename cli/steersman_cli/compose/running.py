@@ -13,8 +13,8 @@ from steersman.client import AsyncClient
 from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
 from steersman.types import Job, Pod  # noqa: F401 - released names of this module
-from steersman_cli.compose import _binds, _legacy, _removal, _states, networking
-from steersman_cli.compose._claims import MANAGED_BY, project_of
+from steersman_cli.compose import _binds, _claims, _legacy, _removal, _states, networking
+from steersman_cli.compose._claims import MANAGED_BY
 from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES
 from steersman_cli.compose._states import POLL_S
 from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion  # noqa: F401 - SERVICE is a released name here
@@ -140,11 +140,11 @@ class ProjectRunner:
         new = {(document["kind"], document["metadata"]["name"]): document for document in documents}
         for kind in KINDS:
             others = await self._client.list(kind, self._namespace, labels=PROJECT)
-            for other in (other for other in others.items if project_of(other) != self._project):
+            for other in (other for other in others.items if _claims.project_of(other) != self._project):
                 own = new.get((other["kind"], name := other["metadata"]["name"]))
                 if own and any(own.get(field) != other.get(field) for field in ("spec", "data", "binaryData")):
                     raise StartError(
-                        f"{other['kind'].lower()}/{name} belongs to the project {project_of(other)}, so nothing was "
+                        f"{other['kind'].lower()}/{name} belongs to the project {_claims.project_of(other)}, so nothing was "
                         "changed. Rename it in one of the projects, or choose another namespace with -n"
                     )
 
@@ -152,7 +152,7 @@ class ProjectRunner:
         """Give up the claims that are now external, so that no `down` deletes them, whichever file it reads."""
         known = await self._remover.claims()
         for name in _removal.external_claims(known, project) & known.existing.keys():
-            if project_of(known.existing[name]) == self._project:
+            if _claims.project_of(known.existing[name]) == self._project:
                 await self._client.patch(VOLUMES, name, {"metadata": {"labels": {PROJECT: None}}}, self._namespace)
 
     async def _keeps_legacy(

@@ -11,8 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from steersman.deprecation import renamed_names
-from steersman_cli.compose import _binds, _drivers
-from steersman_cli.compose._claims import Claims, dotted_name
+from steersman_cli.compose import _binds, _claims, _drivers
 from steersman_cli.compose._claims import object_name as object_name  # noqa: PLC0414 - a released name here
 from steersman_cli.compose.notes import Notes
 from steersman_cli.compose.project import ProjectError
@@ -70,9 +69,9 @@ class Storage:
         local: bool,
         directory: Path | None = None,
         existing: Collection[str] = (),
-        known: Claims | None = None,
+        known: _claims.Claims | None = None,
     ) -> None:
-        self._known = known or Claims(project.get("name", ""))
+        self._known = known or _claims.Claims(project.get("name", ""))
         self._directory = directory or Path.cwd()
         self._bind_claims: dict[str, str] = {}  # by source directory
         self._project = project
@@ -282,7 +281,7 @@ def _tmpfs(pod: PodStorage, target: str, options: list[str], notes: Notes) -> No
 
 def _external_name(declared: Document) -> str:
     """The name of the existing object that an external config or secret stands for; "" for others."""
-    return dotted_name(declared["name"]) if declared.get("external") else ""
+    return _claims.dotted_name(declared["name"]) if declared.get("external") else ""
 
 
 def _is_global(service: Document) -> bool:

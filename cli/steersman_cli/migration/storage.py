@@ -23,9 +23,9 @@ from steersman_cli.migration.inventory import (
     volumes_of,
 )
 from steersman_cli.migration.plan import DATA_NODE, MIGRATED_FROM, Copy, Level, Plan
-from steersman_cli.volumes.placement import is_provisioned
 from steersman_common import localvolumes as local
 from steersman_common.savedobjects import controller_of, field_values
+from steersman_common.volumedata import is_provisioned
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
 FILE_SERVER_DRIVERS: Final = ("nfs.csi.k8s.io", "smb.csi.k8s.io")

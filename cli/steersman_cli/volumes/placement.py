@@ -26,11 +26,6 @@ Document = dict[str, Any]
 RETENTION: Final = "persistentVolumeClaimRetentionPolicy"
 
 
-def is_provisioned(volume: Document) -> bool:
-    """Whether the cluster's own provisioner made a PersistentVolume."""
-    return bool(volume["metadata"].get("annotations", {}).get(local.PROVISIONED_BY) == local.PROVISIONER)
-
-
 def schedulable(nodes: Mapping[str, Node]) -> list[str]:
     """The nodes that any pod can run on. Raises VolumeError if there is none."""
     names = sorted(

@@ -376,12 +376,13 @@ class History(RuleBasedStateMachine):
         """Run a command after which the release has the claim `key`. Helm deletes the release's other claim."""
         others = set(self.revisions) - {key}
         self.cluster.stop(*others)
-        self.steer(
+        result = self.steer(
             f"package {command} -n {self.namespace}",
             {key: contents},
             {other: [GONE] for other in others} | {key: [*older, *[EMPTY] * (contents == WAITING)]},
             writes=8,
         )
+        self.model.require("labels.revision" not in result.output, "Helm no longer owns the fields of its claim")
         records = self.client.list("secrets", self.namespace, labels="owner=helm").items
         latest = max((int(record["metadata"]["labels"]["version"]) for record in records), default=0)
         self.revisions += [key] * (latest - len(self.revisions))

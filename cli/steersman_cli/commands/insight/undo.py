@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import hashlib
 import json
@@ -27,6 +28,7 @@ from steersman_common.shell import shell_command
 from steersman_common.terminal import printable
 
 TIMEOUT_S: Final = 90.0
+POLL_S: Final = 0.2
 ACTION_TEXTS: Final = {
     "change": "reverted",
     "create": "recreated",
@@ -125,13 +127,11 @@ async def _wait_for_data(client: AsyncClient, result: Undoing) -> None:
         if about.kind != PersistentVolumeClaim.KIND:
             continue
         try:
-            await client.wait(
-                PersistentVolumeClaim,
-                about.name,
-                lambda claim: claim.status.phase == "Bound" or not claim.spec.volume_name,
-                about.namespace,
-                timeout=TIMEOUT_S,
-            )
+            async with asyncio.timeout(TIMEOUT_S):  # polls, because an undo needs no permission to watch
+                while True:
+                    claim = await client.get(PersistentVolumeClaim, about.name, about.namespace)
+                    if claim.status.phase == "Bound" or not claim.spec.volume_name or not await client.pause(POLL_S):
+                        break
         except TimeoutError:
             why = shell_command("steer why pvc/{}", about.name, namespace=about.namespace)
             raise click.ClickException(

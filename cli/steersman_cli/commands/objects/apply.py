@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import Any, Final
 
 import click
@@ -24,6 +25,7 @@ from steersman_cli.framework.manifests import (
     targets_of,
 )
 from steersman_cli.framework.output import print_warnings
+from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 
 VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
@@ -157,7 +159,8 @@ def replace(
     """Replace existing objects with those in manifests.
 
     --force first checks that the new objects are valid. A claim whose manifest names its current volume is updated
-    instead of deleted, and keeps its data.
+    instead of deleted, and keeps its data. If the command is interrupted, repeat it, or bring the deleted objects back
+    with `steer undo TYPE/NAME`.
 
     \b
     Examples:
@@ -196,4 +199,6 @@ def replace(
             (f'error when replacing "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
 
-    return session.run(work)
+    advice = "Objects may have been deleted. Repeat the command, or bring them back with `steer undo TYPE/NAME`."
+    with on_interrupt(advice) if force else nullcontext():
+        return session.run(work)

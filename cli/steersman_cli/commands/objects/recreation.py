@@ -29,6 +29,11 @@ from steersman_common.references import claim_names
 from steersman_common.savedobjects import core_kind, display_name
 
 CLAIM: Final = "PersistentVolumeClaim"
+POD_NEEDS: Final = {
+    "ServiceAccount": "serviceAccountName",
+    "PriorityClass": "priorityClassName",
+    "RuntimeClass": "runtimeClassName",
+}
 SERVER_FIELDS: Final = ("resourceVersion", "uid", "creationTimestamp", "deletionTimestamp", "managedFields")
 
 
@@ -99,11 +104,14 @@ class Recreation:
             await dry_run.request(self.session, self.client, _creatable(item.manifest.document))
         except ApiError as error:
             # A new object may need another new object of the same command, such as its namespace.
-            may_depend = error.reason in ("NotFound", "Forbidden") and any(
-                other is not item and not other.old and f'"{other.manifest.name}" not found' in error.message
-                for other in deleted
-            )
-            if error.reason != "AlreadyExists" and not may_depend:
+            needed = {("Namespace", item.namespace)} | {
+                (kind, name)
+                for kind, field in POD_NEEDS.items()
+                for name in savedobjects.field_values(item.manifest.document, field)
+                if item.target.info.kind == "Pod"
+            }
+            new = {(other.target.info.kind, other.manifest.name) for other in deleted if not other.old}
+            if error.reason != "AlreadyExists" and not (error.reason in ("NotFound", "Forbidden") and needed & new):
                 raise
         if item.old:
             await self.client.delete(item.target.key, item.manifest.name, item.namespace, dry_run=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime as dt
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -15,7 +14,7 @@ from steersman.clock import parse_time
 from steersman.errors import ApiError
 from steersman.manifests import Document
 from steersman_cli.framework.output import print_line, print_warnings
-from steersman_cli.framework.session import Session
+from steersman_cli.framework.session import FIELD_MANAGER, Session
 from steersman_cli.packages.helm import Release
 from steersman_cli.volumes import trash
 from steersman_cli.volumes.listing import list_trash
@@ -23,6 +22,14 @@ from steersman_cli.volumes.recovery import CLAIMS, VolumeError, deletion_notice,
 from steersman_common.savedobjects import core_kind
 
 RELEASE_NAME: Final = "meta.helm.sh/release-name"
+# If `steer` owned a restored claim's other fields, a later upgrade of its labels or size would conflict.
+OWNS_VOLUME_NAME: Final = {
+    "manager": FIELD_MANAGER,
+    "operation": "Update",
+    "apiVersion": "v1",
+    "fieldsType": "FieldsV1",
+    "fieldsV1": {"f:spec": {"f:volumeName": {}}},
+}
 
 
 @contextmanager
@@ -76,6 +83,7 @@ async def restore_claims(client: AsyncClient, revision: Release, objects: Iterab
         name, namespace = manifest["metadata"]["name"], manifest["metadata"].get("namespace") or revision["namespace"]
         try:
             claim = await get_or_none(client, CLAIMS, name, namespace)
+            trashed = [] if claim else await list_trash(client, namespace)  # oldest first
         except ApiError as error:
             if error.reason != "Forbidden":  # deploying a StatefulSet needs no access to claims
                 raise
@@ -89,10 +97,12 @@ async def restore_claims(client: AsyncClient, revision: Release, objects: Iterab
                 )
             continue
         # The revision's data is the first that was deleted after it. Later volumes are replacements.
-        deployed_at = dt.datetime.fromisoformat(revision["deployed_at"]).replace(microsecond=0)
+        record = f"sh.helm.release.v1.{revision['name']}.v{revision['revision']}"
+        secret = await get_or_none(client, "secrets", record, revision["namespace"])  # has the cluster's time
+        deployed_at = parse_time(secret["metadata"]["creationTimestamp"] if secret else revision["deployed_at"])
         volumes = [
             volume
-            for volume in await list_trash(client, namespace)
+            for volume in trashed
             if volume.claim == f"{namespace}/{name}"
             if volume.trashed and parse_time(volume.trashed.metadata.creation_timestamp) >= deployed_at
         ]
@@ -104,4 +114,5 @@ async def restore_claims(client: AsyncClient, revision: Release, objects: Iterab
             await trash.restore(client, volumes[0], "", name, manifest["metadata"])
         except VolumeError as error:
             raise click.ClickException(f"the release was not rolled back: {error}") from None
+        await client.patch(CLAIMS, name, {"metadata": {"managedFields": [OWNS_VOLUME_NAME]}}, namespace)
         print_line(f"volume/{volumes[0].name} restored from the trash as claim {namespace}/{name}", err=True)
