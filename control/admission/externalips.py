@@ -14,8 +14,9 @@ from steersman.errors import ApiError
 from steersman.types import Service
 from steersman_common.holders import held_ports
 from steersman_common.ipfamilies import canonical
-from steersman_common.nodebalancer import port_name
+from steersman_common.nodebalancer import PROXY_SERVICE, RESERVED_PORTS, port_name
 
+CLUSTER_PORTS: Final = {port_name(number, "TCP") for number in RESERVED_PORTS - {22}}  # SSH may have been moved
 MAX_ENDPOINTS: Final = 50_000  # addresses times ports of one Service: every node has a rule for each
 
 
@@ -35,25 +36,41 @@ def validate(request: Request, view: View) -> ApiError | None:
         )
     added_ports = ports - _ports(old)
     wanted = {address: added_ports if address in had else ports for address in _external_ips(new)}
-    for document in view.objects("Service", "") if any(wanted.values()) else ():
+    if not any(wanted.values()):
+        return None
+    nodes = {
+        canonical(entry["address"])
+        for node in view.objects("Node", "")
+        for entry in node.get("status", {}).get("addresses", ())
+    } & wanted.keys()
+    for address in sorted(nodes):
+        if reserved := wanted[address] & CLUSTER_PORTS:
+            return request.forbidden(
+                f"spec.externalIPs: the cluster itself uses port {min(reserved)} on {address}. Use another port"
+            )
+    for document in view.objects("Service", ""):
         other = Service.from_dict(dict(document))
-        if other.key != new.key and (endpoint := next(_in_use(other, wanted), "")):
+        if other.key != new.key and (endpoint := next(_in_use(other, wanted, nodes), "")):
             if other.namespace != new.namespace:
                 return request.forbidden(
-                    f"spec.externalIPs: a Service in namespace {other.namespace} already uses {endpoint}. "
+                    f"spec.externalIPs: a Service in another namespace already uses {endpoint}. "
                     "Use another address or port"
                 )
             request.warnings.append(f"Service {other.name} also uses {endpoint}, and only one of them gets the traffic")
     return None
 
 
-def _in_use(service: Service, wanted: dict[str, set[str]]) -> Iterator[str]:
+def _in_use(service: Service, wanted: dict[str, set[str]], nodes: set[str]) -> Iterator[str]:
     """Describe a port that a Service uses, for each of the wanted addresses."""
     used = {
         canonical(entry.ip): {port_name(port.port, port.protocol) for port in held_ports(service, entry.ip)}
         for entry in service.status.load_balancer.ingress
     }
     used |= dict.fromkeys((*service.spec.cluster_ips, *_external_ips(service)), _ports(service))
+    on_nodes = {port_name(port.node_port, port.protocol) for port in service.spec.ports}
+    if service.key == PROXY_SERVICE:
+        on_nodes |= _ports(service)
+    used |= {address: on_nodes.union(used.get(address, ())) for address in nodes}
     for address in sorted(used.keys() & wanted.keys()):
         if common := used[address] & wanted[address]:
             yield f"port {min(common)} on {address}"

@@ -258,12 +258,14 @@ def _forbidden(failure: Failure) -> Clue | None:
     if denial is None:
         return None
     cause, remedy = permissions.reason(failure.view, denial)
-    # A pod can log anything, so its word is not enough for a command that grants rights beyond its namespace.
+    # A pod can log anything, so its word is not enough for a command that grants more than its team has.
     namespace = failure.pod.namespace
     if isinstance(remedy, Advice) and not (
-        remedy.namespace == namespace and denial["user"].startswith(f"system:serviceaccount:{namespace}:")
+        remedy.namespace == namespace
+        and denial["user"].startswith(f"system:serviceaccount:{namespace}:")
+        and permissions.is_modest(failure.view, denial)
     ):
-        return Clue(cause, f"if the pod should have access beyond its namespace, {remedy.text}")
+        return Clue(cause, f"if the pod should have this access, {remedy.text}")
     return Clue(cause, remedy)
 
 

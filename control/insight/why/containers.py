@@ -218,7 +218,9 @@ class _Container:
         runtime_message = message.rpartition("ErrImagePull: ")[2] or message
         similar = self._similar_image(image)
         hint = f" (did you mean {similar}?)" if similar else ""
-        if (advice := pull_advice(runtime_message, image, self.pod.spec.node_name, hint)) is not None:
+        if (
+            advice := pull_advice(runtime_message, image, self.pod.spec.node_name, hint, self.pod.namespace)
+        ) is not None:
             return advice
         if any(sign in text for sign in ("http 404", "manifest_unknown", "manifest unknown", "name_unknown")):
             return (

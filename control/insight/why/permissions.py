@@ -52,6 +52,13 @@ def reason(view: View, denial: re.Match[str]) -> Reason:
     return cause, Advice("an administrator can grant this right", command, namespace)
 
 
+def is_modest(view: View, denial: re.Match[str]) -> bool:
+    """Whether granting a denied request gives no more than the role edit, or the right to read one resource."""
+    if role := _role(view, denial["verb"], denial["group"], denial["resource"]):
+        return role != "admin"
+    return denial["verb"] in ("get", "list", "watch") and "*" not in denial["resource"] + denial["group"]
+
+
 def _role(view: View, verb: str, group: str, resource: str) -> str:
     """Return the least privileged default role that allows a request, or ""."""
     for name in DEFAULT_ROLES:

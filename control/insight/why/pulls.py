@@ -13,7 +13,7 @@ OLD_UNREACHABLE: Final = "Cannot connect to host"  # what agents of earlier vers
 _PLATFORM: Final = re.compile(rf"{Cause.PLATFORM.value} (\S+) in manifest: (.*)")
 
 
-def pull_advice(message: str, image: str, node: str, hint: str = "") -> Reason | None:
+def pull_advice(message: str, image: str, node: str, hint: str = "", namespace: str = "") -> Reason | None:
     """The cause and the remedy for a node's error message, or None if the message names no known cause.
 
     `hint` suggests a similar name.
@@ -31,6 +31,7 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> Reason |
                     "load the image from a file with `steer image load`, or copy it into the cluster",
                     "steer image pull {}",
                     image,
+                    namespace=namespace,
                 ),
             )
         case Cause.CLUSTER:
@@ -50,6 +51,7 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> Reason |
                     "check the registry's name, the node's DNS servers and its HTTPS_PROXY, or copy the image",
                     "steer image pull {}",
                     image,
+                    namespace=namespace,
                 ),
             )
         case Cause.UNKNOWN_CA:
@@ -81,6 +83,7 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> Reason |
                     " a proxy, or copy the image",
                     "steer image pull {}",
                     image,
+                    namespace=namespace,
                 ),
             )
         case Cause.RATE_LIMIT:

@@ -33,3 +33,15 @@ def test_addresses_times_ports_are_limited_unless_they_are_stored():
     service, resource = {"metadata": {"name": "web"}, "spec": spec}, REGISTRY.find(kind="Service")
     assert "combinations" in externalips.validate(Request(UPDATE, resource, service), View()).message
     assert externalips.validate(Request(UPDATE, resource, service, service), View()) is None
+
+
+@pytest.mark.parametrize(("port", "refused"), [(443, True), (30443, True), (6443, True), (8080, False)])
+def test_the_ports_of_a_node(port, refused):
+    proxy = {
+        "metadata": {"name": "ingress", "namespace": "kube-system"},
+        "spec": {"ports": [{"port": 443, "nodePort": 30443}]},
+    }
+    objects = {"Service": [proxy], "Node": [{"status": {"addresses": [{"address": "192.0.2.9"}]}}]}
+    service = {"metadata": {"name": "web"}, "spec": {"externalIPs": ["192.0.2.9"], "ports": [{"port": port}]}}
+    request = Request(UPDATE, REGISTRY.find(kind="Service"), service)
+    assert bool(externalips.validate(request, View(objects=lambda kind, _: objects[kind]))) is refused

@@ -67,6 +67,12 @@ def test_a_log_line_gets_no_rights_outside_its_namespace(world, user, scope, has
     assert bool(answer.command) is has_command
 
 
+def test_a_log_line_gets_no_right_to_change_the_namespace(world):
+    user = "system:serviceaccount:default:default"
+    line = f'User "{user}" cannot patch resource "namespaces" in API group "" in the namespace "default"'
+    assert not after_logging(world, line).command
+
+
 @pytest.mark.parametrize("subject", [("Pod", "web"), ("PersistentVolumeClaim", "data")])
 @pytest.mark.parametrize(
     ("case", "command"),
