@@ -155,6 +155,9 @@ class FakeRuntime:
     async def remove_image(self, reference_: str) -> None:
         self._present.pop(str(reference.parse(reference_)), None)
 
+    async def discard_unfinished_pulls(self) -> bool:
+        return False
+
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:
         self._raise("create_sandbox")
         is_new = spec.pod_uid not in self._sandboxes

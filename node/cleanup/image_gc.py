@@ -83,6 +83,8 @@ class ImageCollector:
                 log.info("removing unused image %s: disk usage is above the garbage collection threshold", name)
                 await self._runtime.remove_image(name)
         if self._fuller_than(HIGH_THRESHOLD):
+            await self._runtime.discard_unfinished_pulls()
+        if self._fuller_than(HIGH_THRESHOLD):
             self._events.node(
                 "FreeDiskSpaceFailed",
                 f"Disk usage is above {HIGH_THRESHOLD:.0%}, and there are no unused images left to remove",
@@ -98,7 +100,7 @@ class ImageCollector:
                 log.info("removing unused image %s: the node has disk pressure", name)
                 await self._runtime.remove_image(name)
                 removed = True
-        return removed
+        return removed or await self._runtime.discard_unfinished_pulls()
 
     def _fuller_than(self, share: float) -> bool:
         return self._disk - self._free() > share * self._disk

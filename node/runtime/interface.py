@@ -469,6 +469,10 @@ class Runtime(Protocol):
 
     async def remove_image(self, reference: str) -> None: ...
 
+    async def discard_unfinished_pulls(self) -> bool:
+        """Delete what failed and cancelled pulls have kept for resuming. Return whether there were any."""
+        ...
+
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:
         """Create a pod's namespaces, set the hostname and bring loopback up. Existing namespaces are reused."""
         ...

@@ -172,6 +172,10 @@ class ContainerdRuntime:
         with explained("RemoveImageError", f"remove image {reference}"):
             await self._images.remove(reference)
 
+    async def discard_unfinished_pulls(self) -> bool:
+        with explained("RemoveImageError", "discard unfinished pulls"):
+            return await self._images.discard_unfinished()
+
     # --- sandboxes ------------------------------------------------------------------------------------------------
 
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:

@@ -257,6 +257,9 @@ class Images:
         call = self._client.images.Delete(request, metadata=self._client.metadata, timeout=60)
         await ignoring(call, grpc.StatusCode.NOT_FOUND)
 
+    async def discard_unfinished(self) -> bool:
+        return await self._unpacker.discard_unfinished()
+
     # --- pulling --------------------------------------------------------------------------------------------------
 
     async def pull(

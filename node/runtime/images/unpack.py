@@ -47,6 +47,7 @@ log = logging.getLogger("node.runtime.images.pull")
 
 LAYERS_AT_ONCE = 3  # concurrent layer downloads, as in containerd and Docker; also the limit for unpacking ahead
 AHEAD_BYTES = 2 << 20  # a smaller layer is unpacked too quickly to be worth a temporary snapshot
+LEASE_PREFIX = "pull-"
 LEASE_LIFE = timedelta(hours=24)  # the longest pull, and how long an abandoned one keeps its downloads
 UNPACK_S = 1800.0  # the time limit for unpacking one layer
 MAX_CONFIG_BYTES = 16 << 20
@@ -83,7 +84,7 @@ class Unpacker:
         self._client = client
         self._clock = clock
         self._entropy = entropy
-        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by image name and by digest
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by lease and by digest
 
     async def store(
         self,
@@ -98,9 +99,9 @@ class Unpacker:
         Raises:
             RegistryError, AioRpcError.
         """
-        lease = f"pull-{hashlib.sha256(name.encode()).hexdigest()[:32]}"
+        lease = f"{LEASE_PREFIX}{hashlib.sha256(name.encode()).hexdigest()[:32]}"
         leases, metadata = self._client.leases, self._client.metadata
-        async with self._lock(name):
+        async with self._lock(lease):
             expiry = {"containerd.io/gc.expire": rfc3339(self._clock.now() + LEASE_LIFE)}
             create = leases.Create(leases_pb2.CreateRequest(id=lease, labels=expiry), metadata=metadata, timeout=10)
             await ignoring(create, grpc.StatusCode.ALREADY_EXISTS)
@@ -117,6 +118,17 @@ class Unpacker:
                 if not resumable:
                     release = leases.Delete(leases_pb2.DeleteRequest(id=lease), metadata=metadata, timeout=10)
                     await asyncio.shield(ignoring(release, *grpc.StatusCode))
+
+    async def discard_unfinished(self) -> bool:
+        """Delete the data of failed and cancelled pulls. Return whether there were any. Raises AioRpcError."""
+        leases, metadata, discarded = self._client.leases, self._client.metadata, False
+        for lease in (await leases.List(leases_pb2.ListRequest(), metadata=metadata, timeout=10)).leases:
+            if lease.id.startswith(LEASE_PREFIX) and not self._lock(lease.id).locked():
+                async with self._lock(lease.id):
+                    request = leases_pb2.DeleteRequest(id=lease.id, sync=True)
+                    await ignoring(leases.Delete(request, metadata=metadata, timeout=60), grpc.StatusCode.NOT_FOUND)
+                discarded = True
+        return discarded
 
     def _lock(self, key: str) -> asyncio.Lock:
         return self._locks.setdefault(key, asyncio.Lock())

@@ -137,6 +137,19 @@ async def test_the_next_pull_continues_the_download_of_one_that_failed(bench, mo
     assert [request.offset for request in mock.asked("GET", "blobs")] == [100_000]
 
 
+async def test_the_data_of_a_failed_pull_can_be_discarded(bench, mock):
+    name = mock.add("discarded", noisy_image("discarded"))
+    mock.cut_after = 100_000
+    mock.habit = lambda exchange: "Range" in exchange.headers and exchange.reply(503)
+    with pytest.raises(RuntimeFailure, match="HTTP 503"):
+        await bench.runtime.pull(name)
+    assert [await bench.runtime.discard_unfinished_pulls() for _ in range(2)] == [True, False]
+    mock.requests.clear()
+    mock.cut_after, mock.habit = None, lambda _exchange: False
+    await bench.runtime.pull(name)
+    assert [request.offset for request in mock.asked("GET", "blobs")] == [0, 0]
+
+
 async def test_a_pull_ends_with_its_last_caller_and_frees_its_slot(bench, mock):
     slow = [noisy_image(f"slow-{number}") for number in range(PULLS_AT_ONCE)]
     names = [mock.add(built.digest[-12:], built) for built in slow]
@@ -149,9 +162,11 @@ async def test_a_pull_ends_with_its_last_caller_and_frees_its_slot(bench, mock):
         return False
 
     mock.habit = hold
+    await bench.runtime.discard_unfinished_pulls()
     staying, *leaving = (asyncio.create_task(bench.runtime.pull(name)) for name in (names[0], *names))
     try:
         await until(lambda: len(held) == PULLS_AT_ONCE)
+        assert not await bench.runtime.discard_unfinished_pulls()
         for caller in leaving:
             await cancel_and_wait(caller)
         returning = asyncio.create_task(bench.runtime.pull(names[-1]))
