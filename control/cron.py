@@ -184,6 +184,6 @@ def zone_problem(name: str) -> str | None:
         return "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
     try:
         ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except (ZoneInfoNotFoundError, ValueError, OSError, TypeError, RecursionError):  # the last two: from tzdata
         return f"unknown time zone {name}"
     return None

@@ -19,7 +19,7 @@ def _zone(name: str) -> dt.tzinfo:
             return dt.timezone(sign * dt.timedelta(hours=int(hours), minutes=int(minutes)))
     try:
         return zoneinfo.ZoneInfo(name)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
+    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, TypeError, RecursionError):
         raise EvaluationError(f"unknown time zone {name[:60]}") from None
 
 

@@ -110,3 +110,8 @@ def test_an_hour_that_a_zone_repeats_happens_twice() -> None:
 def test_the_last_time_that_was_due(line: str, since: str, last: str | None) -> None:
     found = cron.parse(line).latest(START, dt.datetime.fromisoformat(since).replace(tzinfo=dt.UTC))
     assert (found and found.strftime("%Y-%m-%dT%H:%M")) == last
+
+
+@pytest.mark.parametrize("name", ["__init__/x", "a/" * 400 + "b"], ids=["module", "deep"])
+def test_a_name_that_trips_the_search_of_tzdata_is_an_unknown_zone(name: str) -> None:
+    assert cron.zone_problem(name) == f"unknown time zone {name}"
