@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 from ipaddress import ip_address
@@ -21,6 +22,8 @@ from steersman_common.ipfamilies import IPV6, family_of
 MAX_PODS: Final = 10  # the most pods that are checked per Service or workload
 MAX_PORTS: Final = 8  # the most ports that are checked per Service or pod
 DNS_PORT: Final = 53
+_BIND_ERROR: Final = re.compile(r"[Aa]ddress (?:already )?in use")
+_BOUND_PORT: Final = re.compile(r"(?:port |(?:[ :\]]|\.\d{1,3})[:#])(\d{1,5})\b")  # not a time of day
 PROTOCOLS: Final = ("TCP", "UDP")  # nodes list the sockets of these protocols only
 
 
@@ -213,8 +216,8 @@ def taken_port(view: View, pod: Pod, container: Container) -> Fault | None:
 def dns_port_conflict(view: View, pod: Pod, container: Container, log: Sequence[str]) -> Fault | None:
     """Find a conflict with the cluster's DNS server. That has only one address, so the log must show a failed bind."""
     is_declared = any(port.container_port == DNS_PORT for port in container.ports)
-    errors = (line for line in log if "in use" in line)
-    if not pod.spec.host_network or not any(is_declared or "port 53:" in line or ":53: " in line for line in errors):
+    named_ports = [_BOUND_PORT.findall(line) for line in log if _BIND_ERROR.search(line)]
+    if not pod.spec.host_network or not any(str(DNS_PORT) in ports if ports else is_declared for ports in named_ports):
         return None
     (reply,) = view.nodes.sockets([pod], lambda _pod: [DNS_PORT], owners=True)
     for socket in reply.listening if isinstance(reply, Sockets) else ():

@@ -134,7 +134,8 @@ def test_a_crash_is_explained_by_a_port_that_something_else_holds(holder: dict[s
         ([], "dnsmasq: failed to create listening socket for port 53: Address in use", True),
         ([], "listen udp 0.0.0.0:53: bind: address already in use", True),
         ([], "12:53:01 listen tcp :80: bind: address already in use", False),
-        ([{"containerPort": 53}], "error: bad configuration", False),
+        ([{"containerPort": 53}], "listen tcp :80: bind: address already in use", False),
+        ([{"containerPort": 53}], "fatal: database is in use", False),
     ],
 )
 def test_the_clusters_dns_server_is_named_only_for_a_failed_bind_and_is_never_to_be_stopped(ports, line, is_blamed):
