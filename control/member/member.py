@@ -201,7 +201,10 @@ class Member:
         self._reports = Reports(self.context, settings, version=VERSION)
         self.caller = identity.member(config.name)
         self._scheduled_snapshots = backups.ScheduledSnapshots(
-            config, lambda: self._snapshots.save(cluster_pb2.SaveSnapshotRequest(), self.caller), clock, self.registry
+            config,
+            lambda: self._snapshots.save(cluster_pb2.SaveSnapshotRequest(), self.caller, history=False),
+            clock,
+            self.registry,
         )
         backups.export_last_backup(self.store, self.registry)
         self._backup_schedule = BackupScheduleHandlers(self.context, self._backup_scheduler, self.registry)

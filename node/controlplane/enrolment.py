@@ -180,7 +180,8 @@ class Enrolment:
             except (JoinError, OSError) as error:
                 retry = "" if control.revoked else ", will retry"
                 log.warning("cannot renew the node's certificate%s: %s", retry, error)
-            await alarm.wait(CHECK_PERIOD_S if control.had_session else FIRST_CHECK_PERIOD_S)
+            is_valid = credentials.life(self.identity.certificate).includes(self._clock.now())
+            await alarm.wait(FIRST_CHECK_PERIOD_S if is_valid and not control.had_session else CHECK_PERIOD_S)
 
     async def renew_if_due(self, control: ControlPlane) -> None:
         """Renew the node's certificate if it is due. Raises JoinError, or OSError if the new key cannot be saved."""

@@ -66,3 +66,15 @@ async def test_an_image_whose_contents_are_gone_is_listed_as_missing(tmp_path: P
         await cluster.members[0]._images.names.put(NamedImage("docker.io/library/web", "v1", f"sha256:{'0' * 64}"))
         (image,) = (await cluster.rest().get("/v2/_images")).json
         assert image["missing"] is True
+
+
+async def test_a_scheduled_snapshot_has_the_latest_state_and_no_history(tmp_path: Path) -> None:
+    async with Cluster(tmp_path, 1) as cluster:
+        (member,) = cluster.members
+        for state in ("replaced-state", "previous-state", "latest-state"):
+            document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"k": state}}
+            await member.client.apply(document, namespace="default")
+        await member._scheduled_snapshots.save_if_due()
+        (file,) = backups.snapshot_files(member.config.data_dir / backups.DIRECTORY)
+        assert b"latest-state" in file.path.read_bytes()
+        assert b"replaced-state" not in file.path.read_bytes()
