@@ -17,8 +17,9 @@ from steersman_cli.compose import _binds, _claims, _legacy, _removal, _states, n
 from steersman_cli.compose._claims import MANAGED_BY
 from steersman_cli.compose._removal import MANAGER_NAME, VOLUMES
 from steersman_cli.compose._states import POLL_S
-from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion  # noqa: F401 - SERVICE is a released name here
+from steersman_cli.compose.convert import PROJECT, SERVICE, Conversion
 from steersman_cli.compose.project import Project
+from steersman_common import savedobjects
 from steersman_common.annotations import DNS_GROUP
 
 Document = dict[str, Any]
@@ -97,7 +98,9 @@ class ProjectRunner:
                     f"Warning: service {name} is no longer restarted when it exits, as with Docker. "
                     "Add `restart: unless-stopped` to keep restarting it"
                 )
-        await self._check_owners([*conversion.shared, *(item for name in order for item in conversion.services[name])])
+        await self._check_owners(
+            [*conversion.shared, *(item for name in order for item in conversion.services[name])], existing
+        )
         await self._ensure_namespace()
         await self._release_external_claims(project)
         await self._join_shared_networks(project)
@@ -135,18 +138,26 @@ class ProjectRunner:
             if options.wait:
                 await self._wait({name: _COMPLETED if _is_awaited(project, name) else _HEALTHY for name in order})
 
-    async def _check_owners(self, documents: Sequence[Document]) -> None:
-        """Raises StartError if applying the documents would overwrite an object of another project."""
+    async def _check_owners(self, documents: Sequence[Document], existing: dict[str, _states.Service]) -> None:
+        """Raises StartError if applying the documents would overwrite an object of another project.
+
+        Earlier versions allowed that, so an alias or a file of a service that already exists only causes a warning.
+        Projects share the policies of networks that have the same name.
+        """
         new = {(document["kind"], document["metadata"]["name"]): document for document in documents}
-        for kind in KINDS:
-            others = await self._client.list(kind, self._namespace, labels=PROJECT)
-            for other in (other for other in others.items if _claims.project_of(other) != self._project):
-                own = new.get((other["kind"], name := other["metadata"]["name"]))
-                if own and any(own.get(field) != other.get(field) for field in ("spec", "data", "binaryData")):
-                    raise StartError(
-                        f"{other['kind'].lower()}/{name} belongs to the project {_claims.project_of(other)}, so nothing was "
-                        "changed. Rename it in one of the projects, or choose another namespace with -n"
-                    )
+        volumes = [service.workload["spec"]["template"]["spec"].get("volumes") for service in existing.values()]
+        mounted = {name for field in ("name", "secretName") for name in savedobjects.field_values(volumes, field)}
+        for kind in (kind for kind in KINDS if kind != "networkpolicies"):
+            for other in (await self._client.list(kind, self._namespace, labels=PROJECT)).items:
+                name, owner = other["metadata"]["name"], _claims.project_of(other)
+                own = new.get((other["kind"], name)) if owner != self._project else None
+                if not own or all(own.get(field) == other.get(field) for field in ("spec", "data", "binaryData")):
+                    continue
+                clash = f"{savedobjects.display_name(other)} belongs to the project {owner}"
+                remedy = "Rename it in one of the projects, or choose another namespace with -n"
+                if not (own["spec"].get("selector", {}).get(SERVICE) in existing if "spec" in own else name in mounted):
+                    raise StartError(f"{clash}, so nothing was changed. {remedy}")
+                self._say(f"Warning: {clash} too, and is overwritten. {remedy}")
 
     async def _release_external_claims(self, project: Project) -> None:
         """Give up the claims that are now external, so that no `down` deletes them, whichever file it reads."""

@@ -69,7 +69,7 @@ export function releaseActions({ name, namespace, status, revisions }) {
       dangerous: true,
       typed: name,
       caveat:
-        "This deletes the release's objects, including the claims in its chart and the files in its pods' emptyDir volumes. Roll back recreates the objects, but not their data.",
+        "This deletes the release's objects, including the claims in its chart and the files in its pods' emptyDir volumes. Roll back recreates the objects, and restores claims that are still in the trash.",
     },
   ]
 }

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from typing import Any, Final
 
 import click
@@ -25,7 +24,6 @@ from steersman_cli.framework.manifests import (
     targets_of,
 )
 from steersman_cli.framework.output import print_warnings
-from steersman_cli.framework.progress import on_interrupt
 from steersman_cli.framework.session import FIELD_MANAGER, Session
 
 VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
@@ -199,6 +197,9 @@ def replace(
             (f'error when replacing "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
 
-    advice = "Objects may have been deleted. Repeat the command, or bring them back with `steer undo TYPE/NAME`."
-    with on_interrupt(advice) if force else nullcontext():
+    try:
         return session.run(work)
+    except KeyboardInterrupt:
+        if force:
+            print_warnings(["objects may have been deleted: repeat the command, or run `steer undo TYPE/NAME`"])
+        raise
