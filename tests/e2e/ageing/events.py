@@ -53,7 +53,7 @@ class Events:
         return self._suspend(DAY * self.draw.choice((4, 8, 190, 370) if self.age_s < MAX_AGE_S else (4, 8)))
 
     def clock_jump(self) -> str:
-        """Clocks are wrong for a while, or for one boot, and are then corrected."""
+        """Clocks are wrong for a while, perhaps from a boot on, and are then corrected."""
         victims, boots = self._one_or_all(), self.draw.random() < 0.4
         error_s = self.draw.choice((-1, 1)) * self.draw.choice((600, 3 * HOUR, 30 * DAY, 1095 * DAY))
         self._set_clocks(victims, error_s)
@@ -61,13 +61,15 @@ class Events:
             self._reboot(victims)
         time.sleep(3 * FAULT_S if boots else FAULT_S)
         self._set_clocks(victims)
-        if boots:
+        if boots_again := boots and self.draw.random() < 0.5:
             self._reboot(victims)
-        return f"{_names(victims)} by {error_s:+} s{' for one boot' if boots else ''}"
+        return f"{_names(victims)} by {error_s:+} s{' from boot' * boots}{' until the next boot' * boots_again}"
 
     def clock_step(self) -> str:
         """All clocks change for good. A suspend skips the minutes during which members distrust the new time."""
         step_s = self.draw.choice((-1, 1)) * self.draw.choice((HOUR, 3 * DAY))
+        if self.age_s + step_s < 0:  # `steer doctor` rightly reports a time before the installation
+            step_s = -step_s
         self.age_s += step_s
         self._set_clocks(self.topology.hosts)
         time.sleep(FAULT_S)
