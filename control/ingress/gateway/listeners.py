@@ -16,7 +16,7 @@ from control.ingress.gateway.conditions import condition
 from control.ingress.gateway.definitions import GROUP
 from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.views import Gateway, Listener, ListenerSet, RouteNamespaces
-from control.ingress.rules import ALL
+from control.ingress.rules import ALL, covering
 from steersman.selectors import from_label_selector
 from steersman.types.proxy import Chain, ClientValidation, Port
 from steersman_common.holders import holders_first
@@ -49,6 +49,7 @@ class ListenerState:
         refused: why it is not accepted.
         unresolved: the first reference that is invalid or not permitted.
         routes: the attached routes, as "KIND/namespace/name".
+        overlaps: another listener terminates TLS on this port for some of the same hosts.
     """
 
     owner: Gateway | ListenerSet
@@ -62,6 +63,7 @@ class ListenerState:
     refused: Problem | None = None
     unresolved: Problem | None = None
     routes: set[str] = field(default_factory=set)
+    overlaps: bool = False
 
     @property
     def transport(self) -> str:
@@ -153,11 +155,15 @@ class ListenerState:
             programmed = condition("Programmed", False, self.conflict.reason, self.conflict.message)
         else:
             programmed = condition("Programmed", False, "Invalid", "the listener is invalid: see its other conditions")
+        conditions = [conflict, accepted, resolved(filter(None, [self.unresolved])), programmed]
+        if self.overlaps:
+            message = "another listener on this port has an overlapping hostname, so clients may reuse its connections"
+            conditions.append(condition("OverlappingTLSConfig", True, "OverlappingHostnames", message))
         return {
             "name": self.listener.name,
             "supportedKinds": [{"group": GROUP, "kind": kind} for kind in self.kinds],
             "attachedRoutes": len(self.routes),
-            "conditions": [conflict, accepted, resolved(filter(None, [self.unresolved])), programmed],
+            "conditions": conditions,
         }
 
 
@@ -168,15 +174,33 @@ def validate_listeners(
     owners: list[Gateway | ListenerSet] = [gateway, *sets]
     entries = [ListenerState(owner, gateway, listener, own) for owner in owners for listener in owner.spec.listeners]
     ranked = holders_first(entries, lambda entry: 0 if entry.owner is gateway or entry.hold_key in held else None)
+    # Accepted listeners of a port agree on its protocol, so the first one stands for all. This keeps the work linear.
+    first: dict[tuple[str, str | None], ListenerState] = {}
     for index, entry in enumerate(ranked):
         _validate(entry, references)
-        for earlier in ranked[:index]:
+        keys = (entry.port_name, None), (entry.port_name, entry.domain)
+        own_listeners = ranked[: min(index, len(gateway.spec.listeners))]
+        for earlier in (*own_listeners, *filter(None, map(first.get, keys))):
             problem = _conflict(earlier, entry)
             if problem is not None:
                 entry.conflict = entry.conflict or problem
                 if earlier.owner is entry.owner is gateway:  # within a Gateway, neither listener wins
                     earlier.conflict = earlier.conflict or problem
+        if entry.owner is not gateway and entry.conflict is None and entry.refused is None:
+            for key in keys:
+                first.setdefault(key, entry)
+    _mark_overlaps(entries)
     return entries
+
+
+def _mark_overlaps(entries: Iterable[ListenerState]) -> None:
+    terminating = {
+        (entry.port_name, entry.domain): entry for entry in entries if entry.terminates and not entry.conflict
+    }
+    for (port, domain), entry in terminating.items():
+        for name in covering(domain):
+            if name != domain and (wider := terminating.get((port, name))) is not None:
+                entry.overlaps = wider.overlaps = True
 
 
 def holds(listeners: Iterable[ListenerState]) -> frozenset[str]:

@@ -412,3 +412,10 @@ spec: {parentRefs: [{name: edge, namespace: default}], hostnames: [b.example], r
     before = Cluster(OPEN_GATEWAY, served, pool=True)
     cluster = Cluster(OPEN_GATEWAY, served, team_listener(team, hostname, port=80), pool=True, after=before)
     assert bool(serving(cluster)) is accepted
+
+
+def test_tls_listeners_with_overlapping_hostnames_say_so():
+    tls = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: pair}]}"
+    hosts = {"a": "a.example", "b": "b.test", "c": "*.example"}
+    cluster = Cluster(gateway(*(f'name: {name}, hostname: "{host}", {tls}' for name, host in hosts.items())))
+    assert [name for name in hosts if "OverlappingTLSConfig" in cluster.reasons("Gateway", "edge", name)] == ["a", "c"]
